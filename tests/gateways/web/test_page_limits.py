@@ -8,7 +8,7 @@ from websockets.sync.client import connect
 
 from matchengine.gateways.web.server import binance_sockets, page_limits
 from matchengine.testing import Venue
-from signed_requests import rest_request
+from signed_requests import rest_request, signature_of
 
 pytestmark = pytest.mark.ci
 ORDERS = "/fapi/v1/openOrders"
@@ -23,7 +23,7 @@ def venue():
 def ask(venue, name, path=ORDERS, method="GET", *, as_page=False):
     request = rest_request(method, path, venue.keys.get(name))
     if as_page:
-        request.headers["X-Matchengine-Page"] = "1"
+        request.headers["X-Matchengine-Page"] = signature_of(venue.keys[name].secret, "page") if name else "1"
     return request.send(venue.url)
 
 

@@ -45,7 +45,7 @@ from matchengine.gateways.web.server.operations import (
     signed_call,
 )
 from matchengine.gateways.web.server.outcome import BUSY, failure_of, json_response
-from matchengine.gateways.web.server.page_limits import PAGE_HEADER, PAGE_PATH, as_sent_by, is_page, page_client
+from matchengine.gateways.web.server.page_limits import PAGE_HEADER, PAGE_PATH, is_page, page_client
 from matchengine.gateways.web.server.parameters import Parameters, parse_form, without_empty
 from matchengine.gateways.web.server.signatures import unsigned
 from matchengine.gateways.web.spot.operations import COINS, OPERATIONS
@@ -176,7 +176,7 @@ async def _operate(
     server = part.server
     key = request.headers.get("x-mbx-apikey", "")
     if PAGE_HEADER in request.headers:
-        client = page_client(client, server.settings.keys.find(key))
+        client = page_client(client, server.settings.keys.find(key), request.headers[PAGE_HEADER])
     call: Call | None = None
     try:
         # The signature covers the query as it was sent.
@@ -191,9 +191,9 @@ async def _operate(
             if server.as_binance and not is_page(client):
                 check_as_binance(operation.name, values, is_signed=operation.is_signed)
             if operation.is_signed:
-                call = as_sent_by(client, signed_call(server, key, [unsigned(query, body)], values))
+                call = signed_call(server, client, key, [unsigned(query, body)], values)
             elif operation.needs_key:
-                call = as_sent_by(client, keyed_call(server, key, values))
+                call = keyed_call(server, client, key, values)
             else:
                 call = public_call(client, values)
             result = await operation.answer(part, call)

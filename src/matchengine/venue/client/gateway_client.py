@@ -154,6 +154,13 @@ class GatewayClient:
         with suppress(KeyForgottenError):
             await self.execute([], key=pb.IdempotencyKey(name=token_bytes(KEY_BYTES), made_time=made_ns))
 
+    async def claim(self, key: pb.IdempotencyKey, timeout_s: float) -> bool:
+        """Use a key up, and return whether it was unused.  A cluster without tables calls every key unused."""
+        request = Request([], None, timeout_s, key)
+        self._gathering.add(request)
+        await self._response_to(request)
+        return not request.is_repetition
+
     async def _reports_of(self, request: Request, *, is_key_shared: bool) -> list[ReportRow]:
         reports = await self._response_to(request)
         is_usual = bool(reports) and reports[0].account == request.account

@@ -189,7 +189,7 @@ test("a second click while an order is in flight is not another order", async ()
 test("an order is repeated with the same bytes until its outcome is known", async (context) => {
   const pass = clockOf(context);
   cluster.executesOnce = true;
-  const busy = [[{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
+  const busy = [[{ code: -1007 }, 408], [{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
   for (const [last, status, words] of [
     [PLACED, 200, /^Order 3/],
     [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^Not placed: too low.$/],
@@ -209,6 +209,18 @@ test("an order is repeated with the same bytes until its outcome is known", asyn
     await answer("order", last, status);
     assert.match(told.textContent, words);
   }
+});
+
+test("two equal clicks have different bytes, also while the clock stands", async (context) => {
+  const paths = new Set();
+  for (const drawn of [0.25, 0.250001]) {
+    context.mock.method(Math, "random", () => drawn, { times: 1 });
+    signer.change("POST", "/sapi/v1/asset/transfer", { amount: "1" });
+    await tellTime();
+    paths.add(requests[0][0]);
+    await answer("transfer", {});
+  }
+  assert.equal(paths.size, 2);
 });
 
 test("a refusal is not an unknown outcome, and tells its end", async () => {

@@ -40,15 +40,9 @@ _BELOW_LEVEL: Final = (
 
 
 class ClusterWatch:
-    """Asks the nodes for their status while it has ``pages``, and tells them.
+    """Asks the nodes for their status while it has ``pages``, and tells them."""
 
-    A page repeats a request only if the gateway ``is_idempotent``.
-    """
-
-    def __init__(
-        self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity, *, is_idempotent: bool = True
-    ) -> None:
-        self._is_idempotent = is_idempotent
+    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
         self._addresses = parse_addresses(addresses)
         self._channels = Channels(tls, cluster=cluster)
         self._admin = Admin(self._channels)
@@ -149,7 +143,7 @@ class ClusterWatch:
             "leaders": list(self._leaders),
             "totals": self._totals,
             # Idempotency keys come with the same level as the identity of a cluster.
-            "executesOnce": self._is_idempotent and bool(self._channels.cluster.id),
+            "executesOnce": bool(self._channels.cluster.id),
         }
 
     def _node(self, node: MemberStatus) -> dict[str, Any]:

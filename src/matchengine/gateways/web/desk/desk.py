@@ -18,9 +18,7 @@ class Desk:
         settings = server.settings
         self.server = server
         self.market_data = market_data
-        self.cluster = ClusterWatch(
-            settings.addresses, settings.tls, server.identity, is_idempotent=settings.is_idempotent
-        )
+        self.cluster = ClusterWatch(settings.addresses, settings.tls, server.identity)
         self.contest = Contest(
             server.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path, server.clock
         )

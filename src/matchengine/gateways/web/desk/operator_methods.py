@@ -2,8 +2,8 @@
 
 Rules of this file.  An action has a session of its own, whose name is the operator's, and the journal keeps that name
 with the command; names and revocations change only the gateway's files.
-Every action can be repeated: it sets a state, or its parameters name it.  Nothing is sent before all
-parameters are read.
+Every action can be repeated: it sets a state, or its parameters name it.  A click sets its state only once,
+because a resend could undo a later action.  Nothing is sent before all parameters are read.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from matchengine.gateways.web.server.keys import put_key, read_keys, remove_key,
 from matchengine.gateways.web.server.numbers import milliseconds
 from matchengine.gateways.web.server.operations import ApiOperation
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
-from matchengine.gateways.web.server.signatures import ApiKey
+from matchengine.gateways.web.server.signatures import ApiKey, sign
 from matchengine.replication.auth.identity import is_client_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
@@ -66,6 +66,18 @@ async def _session(desk: Desk, call: Call, purpose: str = "") -> AsyncIterator[E
         settings.addresses, tls=settings.tls, name=name, timeout_s=TIMEOUT_S, cluster=desk.server.reader.cluster
     ) as client:
         yield client
+
+
+async def _is_resent(desk: Desk, call: Call) -> bool:
+    """Whether a gateway has begun this click before.  Ask just before the change: no resend will complete it."""
+    return call.is_click and not await desk.server.orders.claim(call)
+
+
+def _done_before(text: str, *, is_in_effect: bool) -> dict[str, str]:
+    """The response to a resent click.  If it is not in effect, it may be in flight, lost, or undone."""
+    if not is_in_effect:
+        raise ApiError(*TIMEOUT, detail="this click has come before, is not in effect now, and is not executed again")
+    return {"text": f"done before: {text}"}
 
 
 def _account(call: Call, name: str = "account", default: int | None = None) -> int:
@@ -264,18 +276,26 @@ async def set_phase(desk: Desk, call: Call) -> dict[str, str]:
     """Halt a market, or let it go on in a phase."""
     symbol = call.parameters.text("symbol")
     phase = call.parameters.choice("phase", _PHASES, missing("phase"))
+    text = f"{symbol} is in the phase {call.parameters.text('phase')}"
     async with _session(desk, call) as client:
+        if await _is_resent(desk, call):
+            status = await desk.server.reader_of(call).instrument_status(symbol)
+            return _done_before(text, is_in_effect=status.rules.phase == phase)
         await client.set_rules(symbol, phase=phase)
-    return {"text": f"{symbol} is in the phase {call.parameters.text('phase')}"}
+    return {"text": text}
 
 
 async def block(desk: Desk, call: Call) -> dict[str, str]:
     """Block an account, which cancels its orders, or unblock it."""
     account = _account(call)
     is_blocked = call.parameters.choice("blocked", {"true": True, "false": False}, missing("blocked"))
+    text = f"{'blocked' if is_blocked else 'unblocked'} account {account}"
     async with _session(desk, call) as client:
+        if await _is_resent(desk, call):
+            status = await desk.server.reader_of(call).for_account(account).account_status()
+            return _done_before(text, is_in_effect=status.limits.blocked == is_blocked)
         await client.set_limits(account, blocked=is_blocked)
-    return {"text": f"{'blocked' if is_blocked else 'unblocked'} account {account}"}
+    return {"text": text}
 
 
 async def deposit(desk: Desk, call: Call) -> dict[str, str]:
@@ -294,9 +314,13 @@ async def bust(desk: Desk, call: Call) -> dict[str, str]:
     """Book the opposite of a trade."""
     trade_id = call.parameters.number("tradeId", low=1)
     cover = _account(call, "coveringAccount") if call.parameters.has("coveringAccount") else None
+    text = f"busted trade {trade_id}"
     async with _session(desk, call) as client:
+        if await _is_resent(desk, call):
+            fills = (await desk.server.reader_of(call).parties(trade_id)).reports
+            return _done_before(text, is_in_effect=any(fill.busted for fill in fills))
         await client.bust(trade_id, covering_account=cover)
-    return {"text": f"busted trade {trade_id}"}
+    return {"text": text}
 
 
 async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
@@ -313,6 +337,8 @@ async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
         desk.server.settings.keys,
     )
     if not (is_repeated := file.find(name) is not None):
+        if call.is_click and name in revoked_keys(file.path):
+            raise RefusedError(f"requestId: its key {name[:_SHOWN_OF_KEY]} was made, and has been revoked since")
         trader = trader_of(account, (await desk.server.reader_of(call).grants()).traders)
         if given and is_client_name(given) and account not in read_names(file.path):
             trader = given
@@ -326,7 +352,9 @@ async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
             await client.grant(trader, [(account, account)])
     # A repetition may have overtaken this request.
     if (key := file.find(name)) is None:
-        key = ApiKey(name, secrets.token_hex(32), account, trader)
+        # Two gateways that get the request at once have to make the same secret.  An Ed25519 key has none to use.
+        secret = sign(call.key.secret or secrets.token_hex(32), f"secret of {name} {request_id}")
+        key = ApiKey(name, secret, account, trader)
         with _writing():
             put_key(file.path, key)
     shown = read_names(file.path).get(account, key.trader)
@@ -356,21 +384,27 @@ async def revoke_key(desk: Desk, call: Call) -> dict[str, str]:
 async def rename(desk: Desk, call: Call) -> dict[str, str]:
     """Set the name that is shown for an account.  Its trader and its keys stay."""
     account = _account(call)
-    call.parameters.text("name")  # it must not be missing
+    name = _name(call)
+    text = f"account {account} has the name {name}"
     await _admit(desk, call)
-    return {"text": f"account {account} has the name {_store_name(desk, call, account)}"}
+    if await _is_resent(desk, call):
+        return _done_before(text, is_in_effect=read_names(desk.server.settings.keys.path).get(account) == name)
+    _store_name(desk, call, account)
+    return {"text": text}
 
 
-def _store_name(desk: Desk, call: Call, account: int) -> str:
-    call.parameters.require_all_read()
+def _name(call: Call) -> str:
     text = call.parameters.text("name")
     try:
-        name = parse_name(text)
+        return parse_name(text)
     except ValueError as error:
         raise missing("name", wrong("name", text, str(error))) from None
+
+
+def _store_name(desk: Desk, call: Call, account: int) -> None:
+    call.parameters.require_all_read()
     with _writing():
-        put_name(desk.server.settings.keys.path, account, name)
-    return name
+        put_name(desk.server.settings.keys.path, account, _name(call))
 
 
 @contextmanager

@@ -50,7 +50,8 @@ def _public(
                 return shown_response(response)
             return await method(futures, call)
         except ApiError as error:
-            if error.code == TIMEOUT[0]:
+            # A browser would resend after this status by itself, and the page would not know of the first attempt.
+            if error.code == TIMEOUT[0] and not call.is_click:
                 error.status = HTTPStatus.REQUEST_TIMEOUT.value
             raise
 

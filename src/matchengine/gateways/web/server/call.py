@@ -50,6 +50,8 @@ class Call(NamedTuple):
     signed_ns: int = 0
     #: Gives a name that no other request has.
     new_name: Callable[[], bytes] = random_name
+    #: Whether the page has signed it.  Browsers and proxies resend by themselves, so equal bytes are always one click.
+    is_click: bool = False
 
     @property
     def trader(self) -> str:
@@ -69,8 +71,8 @@ class Call(NamedTuple):
         return pb.Command(account=self.account, trader=self.trader, **fields)
 
     def as_new(self) -> Call:
-        """The call as one that repeats no other: a bot may mean two equal orders in one millisecond."""
-        return self._replace(name=self.new_name())
+        """The call as one that repeats no other, unless it is a click: a bot may mean two equal orders at once."""
+        return self if self.is_click else self._replace(name=self.new_name())
 
     def idempotency_key(self, step: str) -> pb.IdempotencyKey:
         """The key of one of the call's commands.  It is a hash, because no signature may get into the log."""

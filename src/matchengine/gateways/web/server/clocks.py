@@ -55,7 +55,7 @@ class GatewayClock:
         """The nanoseconds that are left of a request's window, by the clock that has signed it; else ApiError."""
         return require_recent(parameters, signed_ns, milliseconds(time.time_ns()))
 
-    def dated(self, key: pb.IdempotencyKey) -> pb.IdempotencyKey:
+    def dated(self, key: pb.IdempotencyKey, *, is_click: bool = False) -> pb.IdempotencyKey:  # noqa: ARG002
         """The key of a request with a time of the log, by which the nodes recognize a late repetition."""
         return key
 
@@ -148,7 +148,7 @@ class MovableClock(GatewayClock):
             clocks_ms.append(now_ms)
         return clocks_ms
 
-    def dated(self, key: pb.IdempotencyKey) -> pb.IdempotencyKey:
+    def dated(self, key: pb.IdempotencyKey, *, is_click: bool = False) -> pb.IdempotencyKey:
         """See :class:`GatewayClock`.  It is the market's time at which the request came first."""
         dated = self._keys.get(key.name)
         signed_ms = milliseconds(key.made_time)
@@ -156,7 +156,9 @@ class MovableClock(GatewayClock):
         if dated is None and 0 < self._started_ms - signed_ms <= MAX_WINDOW_MS < abs(self.now_ms() - signed_ms):
             return pb.IdempotencyKey(name=key.name, made_time=1)
         # A client that signs with a new serverTime means a new request, even if a standing clock makes it an equal one.
-        is_signed_anew = dated and signed_ms == self.now_ms() and dated.times_told < self._times_told
+        # The page asks for the time between its repetitions too, but no two of its clicks are equal.
+        has_new_time = dated and signed_ms == self.now_ms() and dated.times_told < self._times_told
+        is_signed_anew = has_new_time and not is_click
         if dated is None or is_signed_anew:
             # Later than all others, also while the clock stands: the nodes refuse what is not after a forgotten key.
             self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)
@@ -171,7 +173,7 @@ class MovableClock(GatewayClock):
 
         A frozen clock signs all requests with one time, and the first response would leave the later order open.
         """
-        if call.key is None or method not in ("POST", "DELETE"):
+        if call.key is None or call.is_click or method not in ("POST", "DELETE"):
             return call
         signed = call.account, call.signed_ns
         orders = self._orders_signed.get(signed, 0)

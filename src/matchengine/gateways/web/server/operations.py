@@ -20,6 +20,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import METHODS, ROUTES, lacking
 from matchengine.gateways.web.server.large_reads import in_turn
 from matchengine.gateways.web.server.order_session import TIMEOUT_S, before_sending
+from matchengine.gateways.web.server.page_limits import is_page, signed_client
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.signatures import ApiKey, authenticate
@@ -95,7 +96,9 @@ class ApiOperation(Generic[P]):
                 self.check(self.path, call.parameters)
             if self.method == "GET":
                 return await self._read(part, call)
-            if server.settings.strict and not self.is_for_operators:
+            # Without a signature, anybody who knows the API key could take the account's turns.
+            is_signed_by_account = self.is_signed and not self.is_for_operators
+            if server.settings.strict and is_signed_by_account:
                 return await self._change_in_turn(part, call)
             return await self.handle(part, call)
 
@@ -136,18 +139,18 @@ def public_call(client: str, values: Mapping[str, str]) -> Call:
     return Call(parameters, client=client)
 
 
-def keyed_call(server: Server, key: str, values: Mapping[str, str]) -> Call:
-    """A request that names a valid key; ApiError for any other."""
+def keyed_call(server: Server, client: str, key: str, values: Mapping[str, str]) -> Call:
+    """A request that names a valid key; ApiError for any other.  It has no signature, so it counts for ``client``."""
     if not key:
         raise ApiError(*_NO_KEY)
     found = server.settings.keys.find(key)
     if found is None:
         raise ApiError(*NOT_PERMITTED)
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
-    return Call(Parameters(values), found.account, deadline_s, found.owner, found)
+    return Call(Parameters(values), found.account, deadline_s, client, found)
 
 
-def signed_call(server: Server, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
+def signed_call(server: Server, client: str, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
     """A request whose signature is right; ApiError for any other."""
     if not key:
         raise ApiError(*_NO_KEY)
@@ -156,26 +159,33 @@ def signed_call(server: Server, key: str, payloads: Sequence[str], values: Mappi
     found = authenticate(keys.find(key), payloads, parameters)
     signature = parameters.text("signature")
     name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
-    return _call_of(server, found, parameters, name, keys.is_shared(found))
+    return _call_of(server, client, found, parameters, name, keys.is_shared(found))
 
 
-def logged_on_call(server: Server, key: ApiKey, values: Mapping[str, str]) -> Call:
+def logged_on_call(server: Server, client: str, key: ApiKey, values: Mapping[str, str]) -> Call:
     """A request without a signature, on a connection that has logged on.  Its parameters tell it from others."""
     name = blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest()
-    return _call_of(server, key, Parameters(values), name)
+    return _call_of(server, client, key, Parameters(values), name)
 
 
-def _call_of(server: Server, key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False) -> Call:
+def _call_of(
+    server: Server, client: str, key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False
+) -> Call:
     now = Window.from_now()  # first, so that a pause before the next line cannot lengthen the window
     signed_ns = parameters.time_ns("timestamp")
     window = now.extended(server.clock.require_recent(parameters, signed_ns))
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
     wants_figures = parameters.flag("explain")
+    signer = signed_client(client, key)
+    is_click = is_page(client)
+    if is_click and signer != client:
+        # Its header has no signature, so it has counted only for its address so far.
+        server.page_requests.count(signer)
     call = Call(
         parameters,
         key.account,
         deadline_s,
-        key.owner,
+        signer,
         key,
         name,
         wants_figures,
@@ -183,6 +193,7 @@ def _call_of(server: Server, key: ApiKey, parameters: Parameters, name: bytes, i
         window,
         signed_ns,
         server.new_name,
+        is_click,
     )
     return call if server.settings.is_idempotent else call.as_new()
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from matchengine.errors import (
     DeadlineError,
@@ -30,6 +30,8 @@ TIMEOUT_S: Final = 8.0
 #: The commands that count for an account's ``max_rate``.
 _COUNTED: Final = ("new_order", "replace")
 
+T = TypeVar("T")
+
 
 def _not_sent() -> ApiError:
     return ApiError(-1001, "Internal error; unable to process your request.", 503, detail="the cluster does not answer")
@@ -45,7 +47,15 @@ async def before_sending(deadline_s: float) -> AsyncIterator[None]:
         raise _not_sent() from error
 
 
-async def _with_api_errors(response: Awaitable[list[ReportRow]]) -> list[ReportRow]:
+def _timeout_of(call: Call) -> float:
+    # One limit for everything: a command must not be sent after its caller has given up.
+    timeout_s = min(call.deadline_s - asyncio.get_running_loop().time(), TIMEOUT_S)
+    if timeout_s < 0:
+        raise _not_sent()
+    return timeout_s
+
+
+async def _with_api_errors(response: Awaitable[T]) -> T:
     try:
         return await response
     except DeadlineError as error:
@@ -82,17 +92,20 @@ class OrderSession:
         ApiError -1007 if it does not come: the commands may still take effect, once, within the window of the call.
         ApiError -1021 if they have missed that window.  ApiError -1001 if no leader has got them.
         """
-        # One limit for everything: a command must not be sent after its caller has given up.
-        timeout_s = min(call.deadline_s - asyncio.get_running_loop().time(), TIMEOUT_S)
-        if timeout_s < 0:
-            raise _not_sent()
+        timeout_s = _timeout_of(call)
         for command in commands:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1
         # A request without commands only asks for an earlier response, so it cannot be late.
         window = call.window if commands else None
         owner = KeyOwner(call.account, call.is_name_shared)
-        return _with_api_errors(self._client.execute(commands, window, self._clock.dated(key), timeout_s, owner))
+        dated = self._clock.dated(key, is_click=call.is_click)
+        return _with_api_errors(self._client.execute(commands, window, dated, timeout_s, owner))
+
+    async def claim(self, call: Call) -> bool:
+        """Whether no gateway has claimed the call before.  This is for commands that cannot have a key themselves."""
+        dated = self._clock.dated(call.idempotency_key("claim"), is_click=call.is_click)
+        return await _with_api_errors(self._client.claim(dated, _timeout_of(call)))
 
     async def probe(self) -> None:
         """See :meth:`GatewayClient.probe`."""

@@ -1,7 +1,8 @@
 """Counts the requests of the trading page apart from those of programs, so that watching a bot costs the bot nothing.
 
-Rules of this file.  A page is a client of its own: that of its key, or without a key that of all pages at its address.
-It uses none of Binance's weight, and no ban meets it.  Any program can pass for a page, so a page has a fixed limit.
+Rules of this file.  A page is a client of its own: that of its key, or else that of all pages at its address.  An API
+key is no secret, so a request counts for a key only with a signature.  A page uses none of Binance's weight, and no ban
+meets it.  Any program can pass for a page, so a page has a fixed limit.
 """
 
 from __future__ import annotations
@@ -9,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.limits import MINUTE_S, IntervalCounts, too_many
-from matchengine.gateways.web.server.signatures import ApiKey
+from matchengine.gateways.web.server.signatures import ApiKey, has_signed
 
 #: Marks a request of the page.  A browser sets no header on a WebSocket, so those are below ``PAGE_PATH`` instead.
 PAGE_HEADER: Final = "X-Matchengine-Page"
 PAGE_PATH: Final = "/page"
+#: After a login, that header has the signature of this text.  It lacks a timestamp, so it cannot pass for a request.
+_SIGNED_TEXT: Final = "page"
 #: Requests in a minute.  A page sends about 100 with a key, and 40 to 60 without one.
 _OF_KEY: Final = 600
 _OF_ADDRESS: Final = 6000
@@ -23,9 +25,11 @@ _PAGE_OF: Final = "the page of "
 _PAGES_AT: Final = "the pages without a key at "
 
 
-def page_client(address: str, key: ApiKey | None = None) -> str:
-    """The name under which a page counts for the limits."""
-    return _PAGE_OF + key.owner if key else _PAGES_AT + address
+def page_client(address: str, key: ApiKey | None = None, header: str = "") -> str:
+    """The name under which a page counts for the limits, by the key that it names and the value of its header."""
+    if key and has_signed(key, _SIGNED_TEXT, header):
+        return _PAGE_OF + key.owner
+    return _PAGES_AT + address
 
 
 def is_page(client: str) -> bool:
@@ -33,11 +37,9 @@ def is_page(client: str) -> bool:
     return client.startswith((_PAGE_OF, _PAGES_AT))
 
 
-def as_sent_by(client: str, call: Call) -> Call:
-    """The call that ``client`` has sent.  That of a page counts for its key's page, and not for the key's bot."""
-    if is_page(client) and call.key:
-        return call._replace(client=page_client(client, call.key))
-    return call
+def signed_client(client: str, key: ApiKey) -> str:
+    """The name under which ``client`` counts once it has signed with a key: the key's page, or the key's bot."""
+    return _PAGE_OF + key.owner if is_page(client) else key.owner
 
 
 class PageRequests:

@@ -93,7 +93,7 @@ class Server:
         #: Each is called when an operator has revoked a key.
         self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits, clock.limits_s)
-        self._page_requests = PageRequests(clock.limits_s)
+        self.page_requests = PageRequests(clock.limits_s)
         #: By account, at a strict gateway.
         self.turns = defaultdict[int, Turns](Turns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
@@ -113,7 +113,7 @@ class Server:
     ) -> AbstractContextManager[None]:
         """Count the request that the block handles: for a product's ``weights``, or for the limit of a page."""
         if is_page(client):
-            self._page_requests.count(client)
+            self.page_requests.count(client)
             return nullcontext()
         return weights.counting(client, weight, values)
 

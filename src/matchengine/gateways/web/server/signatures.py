@@ -108,9 +108,12 @@ def sign(secret: str, payload: str) -> str:
     return hmac.digest(secret.encode(), payload.encode(), "sha256").hex()
 
 
-def _has_signed(key: ApiKey, payload: str, signature: str) -> bool:
+def has_signed(key: ApiKey, payload: str, signature: str) -> bool:
+    """Whether ``signature``, which may be any text, is the key's signature of the payload."""
+    if not signature.isascii():
+        return False
     if not key.public_key:
-        return hmac.compare_digest(sign(key.secret, payload).encode(), signature.lower().encode())
+        return hmac.compare_digest(sign(key.secret, payload), signature.lower())
     from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 - optional
 
     try:
@@ -130,7 +133,7 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     if key is None:
         raise ApiError(*NOT_PERMITTED)
     for payload in payloads:
-        if _has_signed(key, payload, signature):
+        if has_signed(key, payload, signature):
             return key
     raise ApiError(-1022, "Signature for this request is not valid.")
 

@@ -21,7 +21,7 @@ from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConn
 from matchengine.gateways.web.server.lacking import METHODS, lacking
 from matchengine.gateways.web.server.operations import logged_on_call, public_call, signed_call
 from matchengine.gateways.web.server.outcome import STOPPED, failure_of
-from matchengine.gateways.web.server.page_limits import as_sent_by
+from matchengine.gateways.web.server.page_limits import signed_client
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
 from matchengine.gateways.web.server.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.server.signatures import ApiKey, payloads_of
@@ -108,7 +108,7 @@ class RequestConnection(WebConnection):
             tells_limits = Parameters(texts).flag("returnRateLimits", default=tells_limits)
             texts.pop("returnRateLimits", None)
             with self._spot.server.counting(self._spot.weights, self.client, WEIGHTS.get(method), texts):
-                call = as_sent_by(self.client, self._call_of(method, values, texts))
+                call = self._call_of(method, values, texts)
                 client = call.client
                 if method in _OPERATIONS:
                     trader = None if _OPERATIONS[method].method == "GET" else call.account
@@ -151,15 +151,15 @@ class RequestConnection(WebConnection):
         if is_signed and self._key is not None and "signature" not in texts:
             if texts.pop("apiKey", self._key.key) != self._key.key:
                 raise missing("signature", "apiKey is not that of this session")
-            return logged_on_call(self._spot.server, self._key, texts)
+            return logged_on_call(self._spot.server, self.client, self._key, texts)
         if is_signed or method in (_LOGON, _SUBSCRIBE_SIGNED):
-            return signed_call(self._spot.server, texts.pop("apiKey", ""), payloads_of(values), texts)
+            return signed_call(self._spot.server, self.client, texts.pop("apiKey", ""), payloads_of(values), texts)
         call = public_call(self.client, texts)
         if method != _SUBSCRIBE:
             return call
         if self._key is None:
             raise ApiError(-1002, "You are not authorized to execute this request.", 401, detail=f"send {_LOGON} first")
-        return call._replace(account=self._key.account, client=self._key.owner, key=self._key)
+        return call._replace(account=self._key.account, client=signed_client(self.client, self._key), key=self._key)
 
     def _is_valid(self, key: ApiKey | None) -> bool:
         """Whether a key is still there, with the same secret and account."""

@@ -13,6 +13,8 @@ const REPEAT_MS = 1000;
 const PING = "ping";
 /** The code with which the gateway turns a request away unread, because its signature is too old. */
 const TOO_OLD = -1021;
+/** The status of a timeout at a proxy or an older gateway, after which the request may still take effect. */
+const TIMED_OUT = 408;
 /** The statuses of a request beyond a limit, which has had no effect. */
 const OVER_LIMIT = [418, 429];
 /** The code for what is beyond the retention of the journal. */
@@ -39,16 +41,22 @@ export const cluster = { executesOnce: false };
 /** Parse JSON.  A field with an integer that a float would round, such as an order id of futures, becomes a string. */
 const parse = (text) => JSON.parse(text.replace(/("\w+":)(\d{16,})(?=[,}])/g, '$1"$2"'));
 
-/** With the key in all its requests, a page spends only its own limit, and not that of the visitors at its address. */
-let ownKey = "";
+/** The gateway counts the page apart from bots, and lets it send `explain` and `extended` under Binance's rules too. */
+const PAGE_HEADER = "X-Matchengine-Page";
+let ownHeaders = { [PAGE_HEADER]: "1" };
 
-export function useKey(key) {
-  ownKey = key;
+/** From now on the page spends only the limit of this key, and not that of the visitors at its address. */
+export function useKey(signer) {
+  ownHeaders = signer.headers;
 }
 
-async function ask(address, method = "GET", key = ownKey) {
-  // The gateway counts the page apart from bots, and lets it send `explain` and `extended` under Binance's rules too.
-  const headers = { "X-Matchengine-Page": "1", "X-MBX-APIKEY": key };
+/**
+ * Equal bytes are one click, and the clock of a test venue may stand still.  So each request has a slightly different
+ * window.  A parameter for this purpose would be refused if a resend reached an older gateway.
+ */
+const randomWindow = () => (WINDOW_MS - Math.random() * 1000).toFixed(3);
+
+async function ask(address, method = "GET", headers = ownHeaders) {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const response = await fetch(address, { method, headers, signal }).catch(() => null);
   const body = await response?.text().then(parse).catch(() => null);
@@ -73,7 +81,10 @@ export class Signer {
     if (!crypto.subtle) throw new RequestError({ msg });
     const algorithm = { name: "HMAC", hash: "SHA-256" };
     const bytes = new TextEncoder().encode(secret);
-    return new Signer(key, await crypto.subtle.importKey("raw", bytes, algorithm, false, ["sign"]));
+    const signer = new Signer(key, await crypto.subtle.importKey("raw", bytes, algorithm, false, ["sign"]));
+    // Only with this signature does a public request count for the key.
+    signer.headers = { [PAGE_HEADER]: await signer.signature("page"), "X-MBX-APIKEY": key };
+    return signer;
   }
 
   constructor(key, secret) {
@@ -85,7 +96,7 @@ export class Signer {
 
   /** The gateway's clock counts, and that of this machine may be wrong.  Requests that start together ask once. */
   async serverTime() {
-    this.asking ??= ask("/api/v3/time", "GET", this.key).finally(() => (this.asking = null));
+    this.asking ??= ask("/api/v3/time", "GET", this.headers).finally(() => (this.asking = null));
     return (await this.asking).serverTime;
   }
 
@@ -97,9 +108,9 @@ export class Signer {
   /** A function that sends the request, with the same bytes each time. */
   async signed(method, path, values) {
     const timestamp = await this.serverTime();
-    const query = new URLSearchParams({ ...values, recvWindow: WINDOW_MS, timestamp }).toString();
+    const query = new URLSearchParams({ ...values, recvWindow: randomWindow(), timestamp }).toString();
     const address = `${path}?${query}&signature=${await this.signature(query)}`;
-    return () => ask(address, method, this.key);
+    return () => ask(address, method, this.headers);
   }
 
   async read(path, values = {}) {
@@ -124,7 +135,8 @@ export class Signer {
         // These say nothing about an earlier attempt, which the browser may have made by itself.
         if (error.code === TOO_OLD || (isRepeated && error.status === 401)) return null;
         const awaitsEarlierOutcome = isRepeated && OVER_LIMIT.includes(error.status);
-        if (error.status < 500 && !awaitsEarlierOutcome) throw error;
+        const isRefusal = error.status < 500 && error.status !== TIMED_OUT;
+        if (isRefusal && !awaitsEarlierOutcome) throw error;
       }
       if (!cluster.executesOnce || Date.now() > endMs) return null;
       onRepeat();

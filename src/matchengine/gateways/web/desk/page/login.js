@@ -22,7 +22,7 @@ export function offerLogin(onLogin) {
     const { role, name, account } = await signer.read("/whoami").catch(advise);
     if (hasLoggedIn) return "";
     hasLoggedIn = true;
-    useKey(key);
+    useKey(signer);
     sessionStorage.setItem(STORED, JSON.stringify({ key, secret }));
     signer.onRefused = () => logOut({ why: "Logged out: this key is no longer valid. Ask for a new one." });
     form.form.reset();

@@ -1,6 +1,6 @@
 // The ranking of accounts by their profit, for a projector.  It needs no key.
 
-import { get, useKey } from "./api.js";
+import { Signer, get, useKey } from "./api.js";
 import { byId, element, setText, timeOf } from "./dom.js";
 import { grouped, profitOf } from "./figures.js";
 import { Source, tell } from "./freshness.js";
@@ -49,5 +49,6 @@ function explain(error) {
 }
 
 offerThemes();
-useKey(storedKey().key ?? "");
+const { key, secret } = storedKey();
+if (key) useKey(await Signer.create(key, secret));
 new Poll(read, EVERY_MS, new Source("ranking"));
