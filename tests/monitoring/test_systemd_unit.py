@@ -9,6 +9,9 @@ import subprocess
 import pytest
 from prometheus_tools import ROOT
 
+from matchengine.cli.exits import explained
+from matchengine.replication.auth.directory import CredentialsError
+
 UNIT = "matchengine@.service"
 #: systemd's figure for what a service could do to the rest of the machine, times ten; that of most services is near 90.
 MAX_EXPOSED = 15
@@ -43,6 +46,16 @@ def test_the_service_can_do_little_to_the_rest_of_the_machine(analyze):
     words = ("security", "--offline=true", f"--threshold={MAX_EXPOSED}", "--no-pager")
     assert analyze(*words).returncode == 0
     assert analyze(*words, pattern="^ProtectSystem.*\n|^CapabilityBoundingSet.*\n").returncode == 1
+
+
+@pytest.mark.parametrize("unit", ["matchengine-gateway@.service", "matchengine-export@.service"])
+def test_a_program_that_starts_with_an_expired_certificate_is_tried_again(unit):
+    @explained
+    def start():
+        raise CredentialsError("the certificate has ended")
+
+    final = re.search(r"^RestartPreventExitStatus=(.*)", (ROOT / "ops" / unit).read_text(), re.MULTILINE)
+    assert start() not in map(int, final[1].split())
 
 
 def test_the_command_of_the_unit_is_one():
