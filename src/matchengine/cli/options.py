@@ -40,9 +40,6 @@ WebKeys: TypeAlias = Annotated[
         help="File with the API keys of web clients. `matchengine access key` adds keys to it.",
     ),
 ]
-Probes: TypeAlias = Annotated[
-    str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/guides/monitoring.md.")
-]
 ProbesAndMetrics: TypeAlias = Annotated[
     str, Parameter(help="host:port for `/livez`, `/readyz` and `/metrics`; see docs/guides/monitoring.md.")
 ]

@@ -11,7 +11,15 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
-from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Probes, Tls, WebKeys, whole
+from matchengine.cli.options import (
+    DEFAULT_ADDRESSES,
+    DEFAULT_WEB_KEYS,
+    Addresses,
+    ProbesAndMetrics,
+    Tls,
+    WebKeys,
+    whole,
+)
 from matchengine.gateways.web.server.keys import KeyFile, accept_any_mode, read_keys
 from matchengine.gateways.web.server.limits import CLIENT_SHARE, DEFAULT_LIMITS, MAX_CONNECTIONS, WebLimits
 from matchengine.gateways.web.server.strict import StrictRules
@@ -40,7 +48,7 @@ def web(
     max_client_weight: Annotated[int, whole(0, 1_000_000)] = DEFAULT_LIMITS.max_client_weight,
     max_requests: Annotated[int, whole(CLIENT_SHARE, 100_000)] = DEFAULT_LIMITS.max_requests,
     max_client_connections: Annotated[int, whole(1, MAX_CONNECTIONS)] = DEFAULT_LIMITS.max_client_connections,
-    probes: Probes = "",
+    probes: ProbesAndMetrics = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     # Only for `up`, which has found that the file system has fixed modes, and has warned of it.
     keys_of_any_mode: Annotated[bool, Parameter(negative="", show=False)] = False,
@@ -116,7 +124,7 @@ def web(
         settings = Settings(
             nodes, KeyFile(keys), tls, quote, limits, ranked, ranking_asset, rules, mark_directory=mark_directory
         )
-        await serve(settings, listen(address), certificate, probes)
+        await serve(settings, listen(address), certificate, probes, https)
 
     run(listen_and_serve())
     return Exit.OK

@@ -61,7 +61,8 @@ async def serving(*listeners):
     async def answer(_request, _client):
         return next(waiting)
 
-    async with serving_http(listen(address), Application([Route("/", (), answer)]).answer, 0), asyncio.timeout(60):
+    application = Application([Route("/", (), answer)], set(), lambda: None)
+    async with serving_http(listen(address), application.answer, 0), asyncio.timeout(60):
         yield f"ws://{address}/"
 
 

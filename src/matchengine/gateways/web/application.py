@@ -6,10 +6,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from http import HTTPStatus
+from time import monotonic_ns
 from typing import Final, NamedTuple
 
 from aiohttp import web
 
+from matchengine.gateways.measurements import OK
 from matchengine.gateways.web.desk.cluster_watch import ClusterStream
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.desk.operator_methods import OPERATOR_OPERATIONS
@@ -44,7 +46,7 @@ from matchengine.gateways.web.server.operations import (
     require_milliseconds,
     signed_call,
 )
-from matchengine.gateways.web.server.outcome import BUSY, failure_of, json_response
+from matchengine.gateways.web.server.outcome import BUSY, failure_of, json_response, outcome_of
 from matchengine.gateways.web.server.page_limits import PAGE_HEADER, PAGE_PATH, is_page, page_client
 from matchengine.gateways.web.server.parameters import Parameters, parse_form, without_empty
 from matchengine.gateways.web.server.signatures import unsigned
@@ -85,12 +87,16 @@ class Route(NamedTuple):
 
 
 class Application:
-    """Answers each request by the first of the ``routes`` that fits; a whole path is preferred."""
+    """Answers each request by the first of the ``routes`` that fits; a whole path is preferred.
 
-    def __init__(self, routes: list[Route]) -> None:
+    It keeps the open WebSockets in ``sockets``, and calls ``on_full()`` when it has no room for another.
+    """
+
+    def __init__(self, routes: list[Route], sockets: set[WebConnection], on_full: Callable[[], None]) -> None:
         self.routes = routes
         self._whole = {(method, each.path): each for each in routes for method in each.methods or [""]}
-        self._sockets: set[WebConnection] = set()
+        self._sockets = sockets
+        self._on_full = on_full
 
     async def answer(self, request: web.BaseRequest, connection: HttpConnection) -> web.StreamResponse:
         """The response to a request.  That of a WebSocket is returned when it has ended."""
@@ -113,6 +119,7 @@ class Application:
         if isinstance(answer, web.Response):
             return answer
         if len(self._sockets) >= MAX_SOCKETS:
+            self._on_full()
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         self._sockets.add(answer)
         try:
@@ -173,6 +180,7 @@ async def _operate(
     product: Spot | Futures, part: P, operation: ApiOperation[P], request: web.BaseRequest, client: str
 ) -> web.Response:
     """Answer a request, which counts for the limits of ``product``."""
+    began_ns = monotonic_ns()
     server = part.server
     key = request.headers.get("x-mbx-apikey", "")
     if PAGE_HEADER in request.headers:
@@ -199,10 +207,13 @@ async def _operate(
             result = await operation.answer(part, call)
     except Exception as error:  # noqa: BLE001 - every request gets a response
         status, failure = failure_of(error)
+        outcome = outcome_of(status, failure["code"])
         # After 408 and 413, the rest of the body is not read.
         response = json_response(failure, status, must_close=status in (408, 413))
     else:
+        outcome = OK
         response = result if type(result) is web.Response else json_response(result)
+    server.requests.add(outcome, monotonic_ns() - began_ns)
     headers = response.headers
     weight = server.used_weight(product.weights, client, call.client if call else client)
     headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(weight)
@@ -336,4 +347,4 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation[Desk]]
     routes += [Route(PAGE_PATH + path, (), partial(_connect_page, gateway, path)) for path in _PAGE_SOCKETS]
     routes += [Route(path, (), partial(_connect_to_futures, gateway)) for path in _FUTURES_SOCKETS]
     routes += [Route(path, (), partial(_connect, gateway, path)) for path in _SOCKETS]
-    return Application(routes)
+    return Application(routes, gateway.server.sockets, gateway.server.requests.add_overloaded)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import re
 import signal
 import socket
 import ssl
@@ -13,7 +14,8 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import RefusedError
-from matchengine.gateways.probes import serving_probes
+from matchengine.gateways.measurements import GatewayFigures
+from matchengine.gateways.probes import certificate_ends, monitoring_gateway
 from matchengine.gateways.web.application import make_application
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.gateway import WebGateway
@@ -21,6 +23,8 @@ from matchengine.gateways.web.server.connection_limits import serving_http
 from matchengine.gateways.web.server.direct_requests import DirectRequests
 from matchengine.gateways.web.server.operations import ApiOperation
 from matchengine.gateways.web.server.server import Settings
+from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.auth.expiry import end_in_pem
 from matchengine.replication.config import check_address
 from matchengine.util import system
 from matchengine.util.bind_errors import bind_failure
@@ -66,6 +70,13 @@ def certificate_in(directory: str) -> ssl.SSLContext:
     return context
 
 
+def https_end(directory: str) -> dict[str, float]:
+    """When the certificate ends that :func:`certificate_in` has accepted, as :class:`GatewayFigures` has it."""
+    chain = Path(directory, "tls.crt").read_bytes()
+    first = re.search(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}".encode(), chain, re.DOTALL)
+    return {"https": end_in_pem(first[0])} if first else {}
+
+
 @contextlib.asynccontextmanager
 async def serving(
     settings: Settings,
@@ -81,10 +92,11 @@ async def serving(
     gateway = WebGateway(settings)
     application = make_application(gateway, controls)
     most_of_client = settings.limits.max_client_connections
+    on_full = gateway.server.requests.add_overloaded
     keeping = asyncio.create_task(gateway.keep_to_cluster())
     try:
         async with (
-            serving_http(listening, application.answer, _TIMEOUT_S, most_of_client, certificate),
+            serving_http(listening, application.answer, _TIMEOUT_S, most_of_client, certificate, on_full),
             direct.serving(application.answer, _TIMEOUT_S) if direct else contextlib.nullcontext(),
         ):
             try:
@@ -98,14 +110,33 @@ async def serving(
 
 
 async def serve(
-    settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None, probes: str = ""
+    settings: Settings,
+    listening: socket.socket,
+    certificate: ssl.SSLContext | None = None,
+    probes: str = "",
+    https: str = "",
 ) -> None:
-    """Answer there, and at the address for ``probes``, until SIGTERM or Ctrl-C."""
+    """Answer there, and at the address for ``probes``, until SIGTERM or Ctrl-C.
+
+    ``https`` is the directory of the ``certificate``.
+    """
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
     must_stop = asyncio.Event()
     system.on_signals((signal.SIGINT, *system.TERMINATE_SIGNALS), must_stop.set)
     host, port = listening.getsockname()[:2]
     logger.info("the gateway listens at %(host)s, port %(port)s", {"host": host, "port": port})
-    async with serving(settings, listening, certificate) as gateway, serving_probes(probes, gateway.why_not_ready):
+    tls = TlsDirectory(settings.tls) if settings.tls else None
+    # Only once: the gateway shows this certificate until its restart, also after a renewal.
+    fixed_ends = https_end(https) if https else {}
+
+    def read_figures() -> GatewayFigures:
+        server = gateway.server
+        ends = certificate_ends("tls", tls) | fixed_ends
+        return GatewayFigures(server.requests, len(server.sockets), server.limiter.in_flight, ends)
+
+    async with (
+        serving(settings, listening, certificate) as gateway,
+        monitoring_gateway(probes, gateway.why_not_ready, read_figures),
+    ):
         await must_stop.wait()

@@ -12,11 +12,12 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
 from matchengine.errors import RefusedError
+from matchengine.gateways.measurements import RequestCounts
 from matchengine.gateways.web.server.binance_sockets import BinanceSockets
 from matchengine.gateways.web.server.binance_weights import AddressWeights, Values, Weight
 from matchengine.gateways.web.server.call import Call, random_name
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
-from matchengine.gateways.web.server.connection import Backlog
+from matchengine.gateways.web.server.connection import Backlog, WebConnection
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.server.order_session import OrderSession
@@ -88,6 +89,8 @@ class Server:
         self.reader_for = lru_cache(MAX_ACCOUNTS)(self.accounts_reader.for_account)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
         self.backlog = Backlog()
+        self.requests = RequestCounts()
+        self.sockets: set[WebConnection] = set()
         #: It gets connections only with ``as_binance``.
         self.binance_sockets = BinanceSockets(clock)
         #: Each is called when an operator has revoked a key.

@@ -10,9 +10,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from itertools import count
+from time import monotonic_ns
 from typing import Any, Final, NamedTuple, cast
 from weakref import WeakSet
 
+from matchengine.gateways.measurements import OK
 from matchengine.gateways.web.server.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.server.binance_requests import check_as_binance
 from matchengine.gateways.web.server.binance_sockets import SocketRules
@@ -20,7 +22,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.server.lacking import METHODS, lacking
 from matchengine.gateways.web.server.operations import logged_on_call, public_call, signed_call
-from matchengine.gateways.web.server.outcome import STOPPED, failure_of
+from matchengine.gateways.web.server.outcome import STOPPED, failure_of, outcome_of
 from matchengine.gateways.web.server.page_limits import signed_client
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
 from matchengine.gateways.web.server.shared_feed import StreamEvents, Subscriber
@@ -91,6 +93,7 @@ class RequestConnection(WebConnection):
         self.begin(self._answer(text)).add_done_callback(lambda _task: self._room.release())
 
     async def _answer(self, text: str) -> None:
+        began_ns = monotonic_ns()
         name: object = None
         client = self.client
         tells_limits = self._tells_limits
@@ -123,8 +126,10 @@ class RequestConnection(WebConnection):
 
         try:
             status, body = 200, await handle()
+            self._spot.server.requests.add(OK, monotonic_ns() - began_ns)
         except Exception as error:  # noqa: BLE001 - every request gets a response
             status, body = failure_of(error)
+            self._spot.server.requests.add(outcome_of(status, body["code"]), monotonic_ns() - began_ns)
         except asyncio.CancelledError:
             status, body = STOPPED.status, STOPPED.body()
         orders = [] if trader is None else self._spot.order_limits(trader)
