@@ -1,30 +1,37 @@
 """``ops/nginx.conf`` before real gateways, and ``ops/nftables.conf``, each in a network namespace of its own."""
 
-import ctypes
 import http.client
 import json
 import os
-import shutil
+import select
 import socket
 import ssl
 import subprocess
-import sys
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
-from pathlib import Path
+from contextlib import closing
 
 import pytest
+from proxy_machine import (
+    CLIENT,
+    HERE,
+    MATCHENGINE,
+    MEMBER,
+    PROMETHEUS,
+    ROOT,
+    STRANGERS,
+    WEB_PORTS,
+    in_namespace,
+    program,
+    start,
+    start_nginx,
+)
 
 from fix_client import LOGON, encode
+from matchengine.gateways.web.server.limits import DEFAULT_LIMITS
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
-ROOT = Path(__file__).parents[2]
-CLONE_NEWNET = 0x40000000
-HERE, MEMBER, CLIENT, PROMETHEUS = "10.0.0.1", "10.0.0.2", "10.0.1.7", "10.0.2.1"
-STRANGERS = [f"192.0.2.{number}" for number in range(1, 5)]
 UPGRADE = {
     "Upgrade": "websocket",
     "Connection": "Upgrade",
@@ -33,63 +40,7 @@ UPGRADE = {
 }
 
 
-def in_namespace(scenario):
-    """Run ``scenario(stack)`` on a thread with a network of its own, which the processes that it starts share."""
-
-    def run():
-        assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
-        addresses = "".join(f"address add {host} dev lo\n" for host in (HERE, MEMBER, CLIENT, PROMETHEUS, *STRANGERS))
-        subprocess.run(["ip", "-batch", "-"], input=f"link set lo up\n{addresses}", text=True, check=True)
-        with ExitStack() as stack:
-            scenario(stack)
-
-    with ThreadPoolExecutor(1) as thread:
-        thread.submit(run).result()
-
-
-def program(name, path, remedy):
-    found = shutil.which(name, path=path)
-    if found is None:
-        pytest.skip(f"{name} is missing: {remedy}")
-    return found
-
-
-def start(stack, ready, *command):
-    """A process that has logged ``ready``."""
-    process = stack.enter_context(subprocess.Popen(command, stderr=subprocess.PIPE, text=True))
-    stack.callback(process.terminate)
-    log = ""
-    for line in process.stderr:
-        log += line
-        if ready in line:
-            ThreadPoolExecutor(1).submit(process.stderr.read)  # a full pipe would stop it
-            return
-    pytest.fail(log)
-
-
-def start_nginx(stack, nginx, directory, certificate):
-    """With the file as it is, but for its paths, its user, and a rate that the slowest machine exceeds."""
-    text = (ROOT / "ops/nginx.conf").read_text()
-    temporary = "".join(
-        f"{kind}_temp_path {directory};" for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-    )
-    for old, new in {
-        "/usr/lib/nginx": str(Path(nginx).parents[1] / "lib/nginx"),
-        "www-data": "root",
-        "rate=200r/s": "rate=1r/s",
-        "/run/": f"{directory}/",
-        "/var/log/nginx/error.log": "stderr notice",
-        "/etc/matchengine/https": str(certificate),
-        "\nhttp {": f"\nhttp {{ {temporary}",
-    }.items():
-        assert old in text
-        text = text.replace(old, new)
-    (directory / "nginx.conf").write_text(text)
-    start(stack, "start worker process", nginx, "-e", "stderr", "-c", directory / "nginx.conf", "-g", "daemon off;")
-
-
 def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
-    nginx = program("nginx", ROOT / "build/nginx/usr/sbin", "`tests/install.sh nginx` unpacks it")
     authority = found_authority(tmp_path / "certs", 30)
     own = authority.issue(Identity(AccessRole.TRADER, "gateway"), (HERE,), 30)
     alice = authority.issue(Identity(AccessRole.TRADER, "ALICE"), (), 30)
@@ -98,7 +49,8 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
     (tmp_path / "sessions.toml").write_text("[sessions.ALICE]\naccount = 1\n")
 
     def scenario(stack):
-        start_nginx(stack, nginx, tmp_path, own)
+        # The slowest machine exceeds this rate.
+        start_nginx(stack, tmp_path, own, {"rate=200r/s": "rate=1r/s", "burst=4000": "burst=1000"})
 
         def web(source):
             connection = http.client.HTTPSConnection(HERE, timeout=60, source_address=(source, 0), context=context)
@@ -117,13 +69,15 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
         status, body = ask(web(other), "/api/v3/time")
         assert (status, json.loads(body)["code"]) == (503, -1007)
 
-        ours = (sys.executable, "-m", "matchengine.cli.main")
-        start(stack, "leads", *ours, "node", "--bootstrap", "--id", "a", "--data-dir", tmp_path / "a")
-        start(stack, "listens", *ours, "web", "--keys", tmp_path / "keys.json", "--max-client-connections", "101")
-        start(stack, "FIX sessions of", *ours, "fix", "--config", tmp_path / "sessions.toml", "--client-tls", own)
+        start(stack, "leads", *MATCHENGINE, "node", "--bootstrap", "--id", "a", "--data-dir", tmp_path / "a")
+        start(stack, "listens", *MATCHENGINE, "web", "--keys", tmp_path / "keys.json")
+        start(
+            stack, "FIX sessions of", *MATCHENGINE, "fix", "--config", tmp_path / "sessions.toml", "--client-tls", own
+        )
         assert "serverTime" in json.loads(ask(web(other), "/api/v3/time")[1])
         assert ask(web(other), "/api/v3/order", body=bytes(65 * 1024))[1].startswith(b'{"code":-1101')
-        assert [ask(web(greedy), "/ws", UPGRADE)[0] for _ in range(101)] == [101] * 100 + [429]
+        limit = DEFAULT_LIMITS.max_client_connections
+        assert [ask(web(greedy), "/ws", UPGRADE)[0] for _ in range(limit + 1)] == [101] * limit + [429]
 
         # The gateway would refuse these if it took all clients for one.
         for connection in (web(other), web(other)):
@@ -133,7 +87,7 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
             assert json.loads(connection.sock.recv(1000)[2:]) == {"result": [], "id": 7}
 
         hasty = web(STRANGERS[2])
-        answers = (ask(hasty, "/nothing") for _ in range(900))
+        answers = (ask(hasty, "/nothing") for _ in range(2000))
         assert "nginx" in json.loads(next(body for status, body in answers if status == 429))["detail"]
 
         for _ in range(16):
@@ -147,15 +101,44 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
     in_namespace(scenario)
 
 
+def test_nginx_gives_the_other_gateway_only_a_request_that_it_has_not_sent(tmp_path):
+    own = found_authority(tmp_path / "certs", 30).issue(Identity(AccessRole.TRADER, "gateway"), (HERE,), 30)
+    context = ssl.create_default_context(cafile=own / "ca.crt")
+
+    def scenario(stack):
+        start_nginx(stack, tmp_path, own, {})
+        gateways = [stack.enter_context(socket.create_server(("127.0.0.1", port))) for port in WEB_PORTS]
+        client = stack.enter_context(closing(http.client.HTTPSConnection(HERE, timeout=60, context=context)))
+
+        def lose_response(method):
+            """Returns the gateway that has got the request."""
+            client.request(method, "/api/v3/order?symbol=ACME", "orderId=1\n")
+            (gateway,), _, _ = select.select(gateways, [], [], 60)
+            with gateway.accept()[0] as connection, connection.makefile() as lines:
+                assert next(lines).startswith(f"{method} /api/v3/order?symbol=ACME ")
+                assert "orderId=1\n" in lines
+            response = client.getresponse()
+            assert (response.status, json.load(response)["code"]) == (503, -1007)
+            assert select.select(gateways, [], [], 0)[0] == []
+            return gateway
+
+        for _ in WEB_PORTS:
+            (chosen,) = {lose_response(method) for method in ("POST", "PUT", "DELETE")}
+            gateways.remove(chosen)
+            chosen.close()
+
+    in_namespace(scenario)
+
+
 def test_nftables_lets_each_machine_reach_its_ports_only_and_limits_each_address():
     nft = program("nft", f"{os.environ['PATH']}:/usr/sbin", "install nftables")
-    ports = (22, 443, 8080, 9101, 9878, 9879, 50051, 7001)
+    ports = (22, 443, *WEB_PORTS, 9101, 9878, 9879, 50051, 7001)
 
     def scenario(stack):
         for _ in range(2):  # loading it again replaces it
             subprocess.run([nft, "-f", ROOT / "ops/nftables.conf"], check=True)
         for port in ports:
-            stack.enter_context(socket.create_server(("", port), backlog=2000))
+            stack.enter_context(socket.create_server(("", port), backlog=4096))
 
         def connect(source, port, *, keep=True):
             """On the loopback interface, the answer is there when connect() returns."""
@@ -177,8 +160,9 @@ def test_nftables_lets_each_machine_reach_its_ports_only_and_limits_each_address
         assert open_to(MEMBER) == open_to(CLIENT) == public | {50051, 7001}
         assert open_to(PROMETHEUS) == public | {9101}
         assert open_to(STRANGERS[0]) == public
-        assert sum(connect(STRANGERS[1], 443) for _ in range(280)) == 256
-        assert 300 <= sum(connect(STRANGERS[2], 443, keep=False) for _ in range(2000)) < 2000
+        assert sum(connect(CLIENT, 50051) for _ in range(280)) == 256 - 2  # open_to() has kept two
+        assert sum(connect(STRANGERS[1], 443) for _ in range(1020)) == 1000 > DEFAULT_LIMITS.max_client_connections + 16
+        assert 1200 <= sum(connect(STRANGERS[2], 443, keep=False) for _ in range(3000)) < 3000
         assert connect(STRANGERS[3], 443)
         assert all(connect(MEMBER, 50051) for _ in range(400))
 
