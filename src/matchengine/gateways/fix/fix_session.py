@@ -54,6 +54,8 @@ _WITHOUT_HEARTBEATS: Final = 30 * SECOND
 _LOGOUT: Final = 2 * SECOND
 #: After this time, what was not sent again is requested once more.
 _RESEND: Final = 10 * SECOND
+#: How long the question what the other side has read waits for its answer, before it is asked again.
+_QUESTION: Final = 3 * SECOND
 #: Messages that are kept for a ResendRequest, and the rest of their row; older ones are replaced by a gap fill.
 MAX_KEPT: Final = 10_000
 #: Messages of a row, which are kept and forgotten together.
@@ -280,12 +282,14 @@ class FixSession:
         if not is_reading:
             self._heard = now
             self._tested = 0
+            if self._asked:
+                self._asked = now
         if self._left:
             if now - self._left >= _LOGOUT:
                 self.is_connected = False
             return
         if self._asked and now - self._asked >= _RESEND:
-            self._ask(now, self.next_in)
+            self._ask(now, self.unanswered)
         # A side that sends no heartbeats has to answer, too.  Otherwise it would seem to be here long after its end.
         interval = self._heartbeat or _WITHOUT_HEARTBEATS
         # One fifth more than the interval is for the way.
@@ -335,6 +339,11 @@ class FixSession:
         self._questioned = now
         self.send(TEST_REQUEST, [(112, self._question)], now)
 
+    def is_question_overdue(self, now: int) -> bool:
+        """Whether the last :meth:`ask_whether_read` should be repeated, if it has no answer."""
+        # The clock may have been set back.
+        return self.is_connected and not self._left and abs(now - self._questioned) >= _QUESTION
+
     def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
         if self.is_connected:
             for number, body in enumerate(bodies, first):
@@ -378,6 +387,7 @@ class FixSession:
         """Take the next message; returns those for the application, in order, of which some may have waited."""
         self._heard = now
         self._tested = 0
+        expected = self._answered, self.next_in
         found = self._take(message, now)
         while self.next_in in self._early and self.is_connected:
             early = self._early.pop(self.next_in)
@@ -385,9 +395,19 @@ class FixSession:
                 self.next_in += 1
             else:
                 found += self._take(early, now)
-        if self._asked and not self._early:
-            self._asked = 0
+        if self._asked:
+            self._note_resending(message, now, has_advanced=expected != (self._answered, self.next_in))
         return found
+
+    def _note_resending(self, message: Message, now: int, *, has_advanced: bool) -> None:
+        """Decide after a message whether the open ResendRequest has to be repeated, and when."""
+        is_answer = message.get(Tag.PossDupFlag) == "Y" or message.type == SEQUENCE_RESET
+        awaits_processed = self._answered < self._known and not is_answer
+        if not (self._early or awaits_processed):
+            self._asked = 0
+        elif is_answer and has_advanced:
+            # A second request in the middle of a long answer would double the backlog.
+            self._asked = now
 
     def _take(self, message: Message, now: int) -> list[Message]:
         text, kind = message.values.get(Tag.MsgSeqNum, ""), message.type

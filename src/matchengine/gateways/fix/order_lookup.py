@@ -6,12 +6,43 @@ unique only among open orders, so neither a rejection nor an order in another ma
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeVar
+
+from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
 from matchengine.gateways.fix.orders import is_in_contract
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_checks import find_order
+
+K = TypeVar("K")
+T = TypeVar("T")
+
+#: Reads of one session that are in flight.  Each counts against the gateway's quota of open calls at the node.
+_MAX_READS: Final = 32
+
+
+async def read_together(read: Callable[[K], Awaitable[T]], keys: Sequence[K]) -> dict[K, T | GapError]:
+    """The result of ``read`` for each key, in shared round trips.  Any error other than GapError ends all reads."""
+
+    async def result_for(key: K) -> T | GapError:
+        try:
+            return await read(key)
+        except GapError as error:
+            return error
+
+    results: list[T | GapError] = []
+    for first in range(0, len(keys), _MAX_READS):
+        tasks = [asyncio.create_task(result_for(key)) for key in keys[first : first + _MAX_READS]]
+        try:
+            results += await asyncio.gather(*tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+    return dict(zip(keys, results, strict=True))
 
 
 async def read_order(reader: ExchangeReader, key: int | str, symbol: str = "", since: int = 1) -> pb.OrderResponse:

@@ -22,10 +22,13 @@ from matchengine.gateways.fix.busts import read_bust
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.fix_session import FixSession
 from matchengine.gateways.fix.messages import CANCEL, NEW_ORDER
+from matchengine.gateways.fix.order_lookup import read_order
 from matchengine.gateways.fix.orders import SHORT_SIDES, is_in_contract
 from matchengine.gateways.fix.pending_requests import FixRequest, PendingRequests
 from matchengine.gateways.fix.reports import OutgoingMessage
 from matchengine.gateways.fix.tags import Tag
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -38,6 +41,8 @@ logger = logging.getLogger(__name__)
 _ORDERLY_S: Final = 5.0
 #: This many of a session's last requests to cancel are known by their own ClOrdIDs.
 _MAX_CANCELED: Final = 4_000
+#: This many ClOrdIDs of a session's last rejected requests are remembered.  Older ones cost a read.
+_MAX_REJECTED: Final = 10_000
 #: This many of the last reports are kept, for requests that come too late for their orders.
 _MAX_RECENT: Final = 64
 #: Every report is compared with it, and to look up a member of an enum takes longer than that.
@@ -83,6 +88,8 @@ class ReportFeed:
         self.pending = PendingRequests()
         #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
         self.canceled = OrderedDict[str, int]()
+        #: ClOrdIDs whose last use was in a rejected request, the oldest first.
+        self.rejected = OrderedDict[str, None]()
         #: The feed waits before the first report of this request, as long as that is held.
         self._held_by: FixRequest | None = None
         self._has_moved = asyncio.Event()
@@ -97,6 +104,24 @@ class ReportFeed:
         """The last report of the order that had a ClOrdID last, if that has just ended in this market."""
         last = next((report for report in reversed(self._recent) if client_id(report) == name), None)
         return None if last is None or is_open(last) or last.symbol != symbol else last
+
+    def note_rejected(self, name: str) -> None:
+        """Remember that no order has got a ClOrdID, until a report has it."""
+        self.rejected[name] = None
+        if len(self.rejected) > _MAX_REJECTED:
+            self.rejected.popitem(last=False)
+
+    async def as_heard(self, read: pb.OrderResponse, *, is_caught_up: bool) -> ReportRow | None:
+        """An order that was read, if there is one; as the client has heard of it last, if it ``is_caught_up``."""
+        if not read.order_id:
+            return None
+        order = state_of(read)
+        if not (is_caught_up and await self.reach(order.sequence)):
+            return order
+        if (heard := self.orders.find(read.order_id)) is not None or not read.found:
+            return heard or order
+        # It has ended since it was read.
+        return state_of(await read_order(self._reader, read.order_id))
 
     # --- waiting for the feed ------------------------------------------------------------------
 
@@ -115,6 +140,8 @@ class ReportFeed:
 
         False if the client is away, or does not read them in time.
         """
+        if self.position >= position:
+            return True
         with suppress(TimeoutError):
             async with asyncio.timeout(_ORDERLY_S):
                 while self.position < position and not (self._held_by and self._held_by.is_held):
@@ -165,6 +192,7 @@ class ReportFeed:
                         orders.add(order)
         self.orders, self._held_by = orders, None
         self._recent.clear()
+        self.rejected.clear()
 
     async def _publish(self, updates: Sequence[ReportRow]) -> None:
         """Send the next reports of the feed."""
@@ -212,6 +240,7 @@ class ReportFeed:
         if (before := self.orders.update(report)) is not None:
             report.side = before.side
         self._recent.append(report)
+        self.rejected.pop(name, None)
         if request is not None:
             self.pending.remove(request)
             message = request.message

@@ -154,6 +154,10 @@ class FixTrader:
             self._read = asked
         if asked is None or asked is self._read or asked.numbering != session.numbering:
             self._ask(now)
+        elif session.is_question_overdue(now):
+            # A gap fill may have replaced the question.  An answer to either one confirms what was asked first.
+            session.ask_whether_read(now)
+            self._on_change()
         if self._is_outdated():
             self._must_store.set()
         self._is_trading = False
@@ -249,16 +253,14 @@ class FixTrader:
         """Execute the client's messages, until cancelled."""
         while True:
             await self._has_waiting.wait()
-            together = self._execution.take_together(islice(self._waiting, _MAX_TOGETHER))
-            self._taken = len(together) or 1
-            if together:
-                await self._execution.execute(together)
-            elif self._waiting[0].type in QUERIES:
+            if self._waiting[0].type in QUERIES:
+                self._taken = 1
                 is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
                 for answer in await self.queries.answer(self._waiting[0], is_behind=not is_reading):
                     self.feed.send(answer)
             else:
-                await self._execution.query_and_execute(self._waiting[0])
+                self._taken, run = await self._execution.next_round([*islice(self._waiting, _MAX_TOGETHER)])
+                await run()
             was_busy = self.is_busy
             for _ in range(self._taken):
                 self._waiting.popleft()
