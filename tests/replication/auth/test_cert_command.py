@@ -131,6 +131,14 @@ def test_an_authority_is_replaced_in_steps(cert):
     assert cert("show")[0] == 0
 
 
+def test_a_certificate_is_revoked_as_the_refusal_advises(cert):
+    for line in ("ca", "client bob --role trader", "ca --renew"):
+        assert cert(line)[0] == 0
+    assert "delete certs/bob to revoke it" in " ".join(cert("ca --retire")[1].split())
+    shutil.rmtree("certs/bob")
+    assert cert("ca --retire")[0] == 0
+
+
 def test_without_cryptography_the_error_names_it(monkeypatch, tmp_path, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setitem(sys.modules, "cryptography", None)

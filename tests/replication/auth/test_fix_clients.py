@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import shutil
 import ssl
 
@@ -98,7 +99,7 @@ async def test_a_client_is_logged_out_when_either_certificate_expires(certificat
         monkeypatch.setattr(expiry.CertificateExpiry, "has_passed", property(lambda each: str(each.holder) == holder))
         monkeypatch.setattr(gateway, "changed", lambda _: None)
         (link,) = gateway.links
-        link.tick(tls.expired())
+        link.tick(tls)
 
     monkeypatch.setattr(gateway, "changed", expire)
     loop = asyncio.get_running_loop()
@@ -108,3 +109,33 @@ async def test_a_client_is_logged_out_when_either_certificate_expires(certificat
         await log_on(server.sockets[0].getsockname(), listener, certificates / "ours" / "tom", "tom")
     logout = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
     assert (logout.type, logout.get(58).partition(" on ")[0]) == ("5", f"the certificate of {holder} expired")
+
+
+@pytest.mark.parametrize(
+    ("is_renewed", "is_retired", "is_logged_out"), [(False, False, False), (False, True, True), (True, True, False)]
+)
+async def test_a_client_is_logged_out_when_its_authority_is_retired(
+    authority_module, tmp_path, is_renewed, is_retired, is_logged_out
+):
+    first = authority_module.found_authority(tmp_path / "certs", 30)
+    authority = authority_module.found_authority(first.directory, 30, renew=True)
+    issued = (authority if is_renewed else first).issue(Identity(AccessRole.TRADER, "tom"), (), 30)
+    tom = issued.rename(tmp_path / "tom")
+    listener = authority.issue(Identity(AccessRole.VIEWER, "gateway"), ("127.0.0.1",), 30)
+    tls = TlsDirectory(listener, itertools.count().__next__)
+    gateway = FixGateway()
+
+    def on_logon(_client):
+        gateway.changed = lambda _: None
+        if is_retired:
+            authority.retire()
+        (link,) = gateway.links
+        link.tick(tls)
+
+    gateway.changed = on_logon
+    loop = asyncio.get_running_loop()
+    context = tls.current.server_context
+    async with await loop.create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context) as server:
+        assert await log_on(server.sockets[0].getsockname(), listener, tom, "tom") == "A"
+    last = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
+    assert ("authority was retired" in last.get(58)) == is_logged_out

@@ -234,9 +234,10 @@ class FixGateway:
     async def _tick(self) -> None:
         while True:
             await asyncio.sleep(_TICK_S)
-            expired = None if self._client_tls is None else self._client_tls.expired()
+            if self._client_tls is not None:
+                self._client_tls.expired()  # logs the daily warning, also while no client is connected
             for link in list(self.links):
-                link.tick(expired)
+                link.tick(self._client_tls)
             for client in self.clients.values():
                 client.tick(time.time_ns())
 

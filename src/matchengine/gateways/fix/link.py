@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from matchengine.gateways.fix.acceptor import FixConnection
 from matchengine.gateways.fix.client_connection import ClientLink
-from matchengine.replication.auth.contexts import expiry_in, identity_in
+from matchengine.replication.auth.contexts import expiry_in, identity_in, possible_signers, trusted_by
 from matchengine.replication.auth.identity import AccessRole
 
 if TYPE_CHECKING:
     from matchengine.gateways.fix.codec import Message
     from matchengine.gateways.fix.fix_client import FixClient
     from matchengine.gateways.fix.fix_session import FixSession
+    from matchengine.replication.auth.directory import TlsDirectory
     from matchengine.replication.auth.expiry import CertificateExpiry
 
 logger = logging.getLogger(__name__)
@@ -54,6 +55,7 @@ class FixLink(ClientLink):
         #: The name in the client's certificate if that is a trader's, or "".
         self.trader = ""
         self._expiry: CertificateExpiry | None = None
+        self._signers = frozenset[bytes]()
         self._is_logging_on = False
 
     # --- asyncio.Protocol ----------------------------------------------------------------------
@@ -64,6 +66,7 @@ class FixLink(ClientLink):
         names = [*self._host.clients]
         if (certificate := transport.get_extra_info("peercert")) is not None:
             identity, self._expiry = identity_in(certificate), expiry_in(certificate)
+            self._signers = possible_signers(transport.get_extra_info("ssl_object"))
             if identity is not None and identity.role in (AccessRole.TRADER, AccessRole.ADMIN):
                 names = [name for name in names if name == identity.name]
                 self.trader = identity.name if identity.role is AccessRole.TRADER else ""
@@ -121,17 +124,27 @@ class FixLink(ClientLink):
         self._connection.end(reason, time.time_ns())
         self._go_on()
 
-    def tick(self, expired: CertificateExpiry | None = None) -> None:
-        """Do what is due; ``expired`` is the certificate of the gateway, if it has."""
+    def tick(self, tls: TlsDirectory | None = None) -> None:
+        """Do what is due; ``tls`` has the gateway's certificate, and the authorities that it trusts."""
         now = time.time_ns()
         if self._closed and now - self._closed >= _CLOSING:
             self._transport.abort()
             return
         with self._client or nullcontext():
-            if self.is_open and self._expiry and (expired or self._expiry.has_passed):
-                self._connection.end(str(expired or self._expiry), now)
+            if self.is_open and tls is not None and (fault := self._certificate_fault(tls)):
+                self._connection.end(fault, now)
             self._connection.tick(now, is_reading=not self._is_paused)
         self._go_on()
+
+    def _certificate_fault(self, tls: TlsDirectory) -> str:
+        """Why the handshake no longer counts, or ``""``.  TLS checks certificates only when a connection begins."""
+        if own := tls.expired():
+            return str(own)
+        if self._expiry and self._expiry.has_passed:
+            return str(self._expiry)
+        if not self._signers <= trusted_by(tls.current.server_context):
+            return "a certificate authority was retired; log on again with a certificate of the present one"
+        return ""
 
     def _go_on(self) -> None:
         """Send what there is, or end a connection that has no session."""

@@ -118,7 +118,10 @@ class Authority:
             path = place / CERTIFICATE
             certificate = x509.load_pem_x509_certificate(path.read_bytes())
             if certificate.issuer != self.current.subject:
-                raise RefusedError(f"{path} is from an older authority; make a new one before that is forgotten")
+                raise RefusedError(
+                    f"{path} is from an older authority; renew it if it should stay valid, "
+                    f"or delete {place} to revoke it"
+                )
         _distribute(self.directory, self.certificates[:1])
         return len(self.certificates) - 1
 

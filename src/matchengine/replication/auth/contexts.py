@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any
 
 from matchengine.replication.auth.directory import TlsDirectory
@@ -19,6 +20,24 @@ def server_contexts(tls: TlsDirectory) -> Callable[[], ssl.SSLContext]:
 def client_context(tls: TlsDirectory) -> ssl.SSLContext:
     """For one connection to a node, whose name there is :data:`matchengine.replication.auth.identity.ANY_NODE`."""
     return tls.current.client_context
+
+
+@lru_cache(maxsize=64)
+def trusted_by(context: ssl.SSLContext) -> frozenset[bytes]:
+    """The certificates of the authorities that a context trusts, in DER."""
+    return frozenset(context.get_ca_certs(binary_form=True))
+
+
+def possible_signers(connection: ssl.SSLObject) -> frozenset[bytes]:
+    """Those of :func:`trusted_by` on which the peer's verified certificate may depend.
+
+    Python before 3.13 does not show the chain.  So behind an intermediate authority, it may be any of them.
+    """
+    context = connection.context
+    issuer = (connection.getpeercert() or {}).get("issuer")
+    authorities = zip(context.get_ca_certs(), context.get_ca_certs(binary_form=True), strict=True)
+    roots = frozenset(der for fields, der in authorities if fields["subject"] == fields["issuer"] == issuer)
+    return roots or trusted_by(context)
 
 
 def expiry_in(certificate: Mapping[str, Any] | None) -> CertificateExpiry | None:
