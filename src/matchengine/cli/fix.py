@@ -17,7 +17,7 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, ProbesAndMetri
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, MAX_ACCOUNT, SessionSettings
 from matchengine.gateways.fix.settings_file import check_client, read_sessions
-from matchengine.gateways.probes import serving_probes
+from matchengine.gateways.probes import monitoring_gateway
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.util.user_files import expand_home, read_toml
 
@@ -85,7 +85,7 @@ def fix(
 
 async def _serve(config: GatewayConfig, probes: str) -> None:
     gateway = FixGateway(config)
-    async with serving_probes(probes, gateway.why_not_ready):
+    async with monitoring_gateway(probes, gateway.why_not_ready, gateway.read_figures):
         await gateway.run()
 
 

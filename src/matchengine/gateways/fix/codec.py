@@ -59,6 +59,8 @@ class Message(msgspec.Struct, eq=False, gc=False):
     first_sent: int = 0
     #: The same moment by the monotonic clock, which cannot be set back while the message waits.
     first_sent_monotonic: int = 0
+    #: When this side has read it, by the monotonic clock.
+    received_monotonic: int = 0
 
     @property
     def fields(self) -> Sequence[tuple[int, str]]:

@@ -26,6 +26,7 @@ from matchengine.gateways.fix.reports import CANCEL_REJECT, news
 from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.trader import OUTLIVED_S, FixTrader
+from matchengine.gateways.measurements import FAILED, RequestCounts
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.lost_outcomes import OutcomeLostError
@@ -49,7 +50,7 @@ class FixClient:
     """The client ``comp_id`` of the exchange ``own_id``.
 
     ``on_change()`` is called when there is something to send.  What runs for the client belongs to ``tasks``.
-    For ``market_ns``, see :class:`gateway.GatewayConfig`.
+    For ``market_ns``, see :class:`gateway.GatewayConfig`.  The client's messages are counted in ``requests``.
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class FixClient:
         tasks: asyncio.TaskGroup,
         on_change: Callable[[FixClient], None],
         market_ns: Callable[[], int] | None = None,
+        requests: RequestCounts | None = None,
     ) -> None:
         self.comp_id = comp_id
         self.settings = settings
@@ -73,6 +75,7 @@ class FixClient:
         self._reader = reader
         self._all_reports = all_reports
         self._log = log
+        self._requests = requests or RequestCounts()
         self._tasks = tasks
         self._market_ns = market_ns
         self.on_change: Callable[[], None] = partial(on_change, self)
@@ -218,7 +221,7 @@ class FixClient:
 
     async def _store_all(self, trader: FixTrader) -> None:
         await trader.store()
-        while self._trader is trader and trader.has_waiting:
+        while self._trader is trader and trader.waiting:
             await trader.store()
 
     async def _take_over(self, logon: Message) -> FixTrader:
@@ -236,8 +239,8 @@ class FixClient:
             claimed.next_in = claimed.answered = claimed.next_out = 1
             claimed.began = 0
         if self._is_restored(claimed):
-            kind, body = news("The exchange was restored", f"{_RESTORED}; ask for the status of your orders")
-            self._untold.append((kind, pack(body)))
+            notice = news("The exchange was restored", f"{_RESTORED}; ask for the status of your orders")
+            self._untold.append((notice.kind, pack(notice.body)))
         if claimed.cluster != self._cluster and await self._log.can_name_cluster():
             claimed.cluster = self._cluster
         claimed.began = self._began(claimed, logon)
@@ -259,6 +262,7 @@ class FixClient:
             self.on_change,
             self.settings,
             self._market_ns or time.time_ns,
+            self._requests,
         )
         try:
             await trader.store(reserves=True)
@@ -312,6 +316,7 @@ class FixClient:
 
     def _end(self) -> None:
         """Forget the session, which goes on from what is in the log."""
+        self._requests.outcomes[FAILED] += len(self.waiting)
         self._leave()
         for task in self._running:
             task.cancel()
@@ -412,6 +417,16 @@ class FixClient:
     def is_busy(self) -> bool:
         """Whether the client should wait."""
         return self._trader is not None and self._trader.is_busy
+
+    @property
+    def is_logged_on(self) -> bool:
+        """Whether the client has a connection to this gateway."""
+        return self._seat is not None
+
+    @property
+    def waiting(self) -> Sequence[Message]:
+        """See :attr:`FixTrader.waiting`."""
+        return () if self._trader is None else self._trader.waiting
 
     def receive(self, messages: Sequence[Message]) -> None:
         """Take messages of the client."""

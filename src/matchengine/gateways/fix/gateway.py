@@ -15,7 +15,14 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError, WrongClusterError
+from matchengine.errors import (
+    ForbiddenError,
+    NoLeaderError,
+    RefusedError,
+    SessionExpiredError,
+    UnknownOutcomeError,
+    WrongClusterError,
+)
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_client import FixClient, lost_exchange
 from matchengine.gateways.fix.link import FixLink
@@ -23,12 +30,15 @@ from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.tags import Tag
+from matchengine.gateways.measurements import DENIED, REJECTED, GatewayFigures, RequestCounts
+from matchengine.gateways.probes import certificate_ends
 from matchengine.replication.auth.contexts import server_contexts
-from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.auth.directory import CredentialsError, TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.cluster_check import successor_of
 from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.refusals import UnauthenticatedError
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
@@ -47,6 +57,15 @@ _GOODBYE_S: Final = 3.0
 _TIMEOUT_S: Final = 10.0
 #: Connections beyond one for each session: those that have not logged on yet, or never will.
 _MAX_STRANGERS: Final = 100
+#: A later attempt may succeed: after an election, a restore, or the renewal of the gateway's certificate.
+_PASSING_ERRORS: Final = (
+    NoLeaderError,
+    SessionExpiredError,
+    UnknownOutcomeError,
+    WrongClusterError,
+    CredentialsError,
+    UnauthenticatedError,
+)
 
 
 class GatewayConfig(NamedTuple):
@@ -71,6 +90,8 @@ class FixGateway:
     def __init__(self, config: GatewayConfig) -> None:
         self._config = config
         self._make_link: Callable[[], asyncio.Protocol] = lambda: FixLink(self)
+        # An unusable certificate is an error at the start.  Later, the gateway waits for its renewal.
+        self._tls = TlsDirectory(config.tls) if config.tls else None
         self._client_tls = TlsDirectory(config.client_tls) if config.client_tls else None
         if self._client_tls is not None:
             contexts = server_contexts(self._client_tls)
@@ -80,6 +101,7 @@ class FixGateway:
         self._exchange: GatewayClient | None = None
         #: They close the sessions and connections of earlier attempts.
         self._closing: set[asyncio.Task[None]] = set()
+        self._requests = RequestCounts()
         self.is_serving = False
         self.clients: dict[str, FixClient] = {}
         self.links: set[FixLink] = set()
@@ -105,7 +127,7 @@ class FixGateway:
             next_attempt_s = clock() + _PAUSE_S
             try:
                 await self._connect_and_serve()
-            except (NoLeaderError, SessionExpiredError, UnknownOutcomeError, WrongClusterError) as error:
+            except _PASSING_ERRORS as error:
                 if task.cancelling():
                     raise asyncio.CancelledError from error  # a task group raises its error instead
                 logger.warning("waiting for the cluster: %(error)s", {"error": error})
@@ -115,10 +137,28 @@ class FixGateway:
 
     async def why_not_ready(self) -> str:
         """Empty if the gateway takes clients, and an order can pass; may raise the error that the order would."""
+        if self._tls is not None and (expired := self._tls.expired()):
+            return str(expired)
         if self._exchange is None or not self.is_serving:
             return "the gateway takes no clients"
-        await self._exchange.probe()
+        try:
+            await self._exchange.probe()
+        except CredentialsError as error:
+            return str(error)
         return ""
+
+    def read_figures(self) -> GatewayFigures:
+        """Return what the metrics show."""
+        clients = self.clients.values()
+        now = time.monotonic_ns()
+        oldest = min((each.waiting[0].received_monotonic for each in clients if each.waiting), default=now)
+        return GatewayFigures(
+            self._requests,
+            sessions=sum(each.is_logged_on for each in clients),
+            pending_requests=sum(len(each.waiting) for each in clients),
+            certificate_ends=certificate_ends("tls", self._tls) | certificate_ends("client-tls", self._client_tls),
+            oldest_pending_s=(now - oldest) / 1e9,
+        )
 
     async def _look_for_successor(self, error: WrongClusterError) -> None:
         """Go on with the cluster that has replaced this gateway's, as a restored one does, if there is one."""
@@ -163,6 +203,7 @@ class FixGateway:
                     self._tasks,
                     self.changed,
                     config.market_ns,
+                    self._requests,
                 )
             try:
                 await self._serve(log, all_reports)
@@ -265,6 +306,7 @@ class FixGateway:
             # Nodes without certificates know no grants.
             link.begin(client, await client.prepare(logon, link, link.trader if self._config.tls else ""))
         except RefusedError as error:
+            self._requests.outcomes[DENIED if isinstance(error, ForbiddenError) else REJECTED] += 1
             refusal = error if isinstance(error, LogonRefusedError) else LogonRefusedError(str(error))
             link.refuse(f"{client.comp_id}: {error}", logout_for(logon, refusal, time.time_ns()))
         except Exception:

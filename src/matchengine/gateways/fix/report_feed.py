@@ -82,6 +82,7 @@ class ReportFeed:
         self.position = position
         self._last_known = last_known
         self._on_change = on_change
+        self._refusals: list[str] = []
         self._market_ns = market_ns
         self.orders = OrderTracker()
         self._recent = deque[ReportRow](maxlen=_MAX_RECENT)
@@ -97,8 +98,15 @@ class ReportFeed:
 
     def send(self, message: OutgoingMessage) -> None:
         """Send a message that is not in the feed."""
+        if message.refusal:
+            self._refusals.append(message.refusal)
         self._session.send(message.kind, reports.dated(message, self._market_ns()), time.time_ns(), is_kept=True)
         self._on_change()
+
+    def take_refusals(self) -> list[str]:
+        """The reasons of the refusals that were sent since the last call."""
+        refusals, self._refusals = self._refusals, []
+        return refusals
 
     def just_ended(self, name: str, symbol: str) -> ReportRow | None:
         """The last report of the order that had a ClOrdID last, if that has just ended in this market."""

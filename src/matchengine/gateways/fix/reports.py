@@ -72,6 +72,8 @@ class OutgoingMessage(NamedTuple):
 
     kind: str
     body: Body
+    #: The reason, if the message refuses a request.
+    refusal: str = ""
 
 
 def execution_report(report: ReportRow, names: str, account: str) -> str:
@@ -164,7 +166,9 @@ def rejected_order(message: Message, namesake: ReportRow | None, reason: str, ac
     """
     state = _as_sent(message) if namesake is None else _state(namesake)
     why: Body = [(103, _ORDER_REASONS.get(name_in(reason), _OTHER)), (58, reason)]
-    return _answer(ReportType.REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
+    return _answer(ReportType.REJECTED, namesake, account, [(11, message.get(11)), *state, *why])._replace(
+        refusal=reason
+    )
 
 
 def rejected_change(message: Message, order: ReportRow | None, reason: str, account: str) -> OutgoingMessage:
@@ -176,7 +180,7 @@ def rejected_change(message: Message, order: ReportRow | None, reason: str, acco
             reason = f"OrigClOrdID(41) {name} was replaced; the order is open as {client_id(order)}"
     body: Body = [(37, order.order_id), (39, order.ord_status)] if order else [(37, NO_ORDER), (39, _NO_STATUS)]
     body += [(11, message.get(11)), (41, name), (1, account), (434, 1 if message.type == CANCEL else 2)]
-    return OutgoingMessage(CANCEL_REJECT, [*body, (102, code), (58, reason)])
+    return OutgoingMessage(CANCEL_REJECT, [*body, (102, code), (58, reason)], reason)
 
 
 def mass_canceled(message: Message, count: int, reason: str = "") -> OutgoingMessage:
@@ -190,7 +194,7 @@ def mass_canceled(message: Message, count: int, reason: str = "") -> OutgoingMes
         *(rejection if reason else [(533, count)]),
         *((tag, message.get(tag)) for tag in (55, 54) if message.get(tag)),
     ]
-    return OutgoingMessage(_MASS_CANCEL_REPORT, body)
+    return OutgoingMessage(_MASS_CANCEL_REPORT, body, reason)
 
 
 def order_status(order: ReportRow, account: str, request: Message | None = None, stop_px: str = "") -> OutgoingMessage:
@@ -234,4 +238,4 @@ def news(headline: str, text: str) -> OutgoingMessage:
 
 def refusal(request: Message, text: str) -> OutgoingMessage:
     """The BusinessMessageReject for a request that has no other answer."""
-    return OutgoingMessage(BUSINESS_REJECT, business_reject(request, 0, text))
+    return OutgoingMessage(BUSINESS_REJECT, business_reject(request, 0, text), text)

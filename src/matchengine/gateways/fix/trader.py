@@ -22,12 +22,14 @@ from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
 from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
+from matchengine.gateways.fix.measurements import count_round
 from matchengine.gateways.fix.messages import QUERIES
 from matchengine.gateways.fix.orders import account_of
 from matchengine.gateways.fix.queries import Queries
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog, SessionLostError
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.measurements import RequestCounts
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
@@ -78,11 +80,13 @@ class FixTrader:
         on_change: Callable[[], None],
         settings: SessionSettings,
         market_ns: Callable[[], int] = time.time_ns,
+        requests: RequestCounts | None = None,
     ) -> None:
         self.session = session
         self._exchange = exchange
         self._reader = reader
         self._log = log
+        self._requests = requests or RequestCounts()
         self._on_change = on_change
         self.feed = ReportFeed(
             session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change, market_ns
@@ -115,13 +119,14 @@ class FixTrader:
         return len(self._waiting) > 4 * _MAX_TOGETHER
 
     @property
-    def has_waiting(self) -> bool:
-        """Whether any of the client's messages are not answered yet."""
-        return bool(self._waiting)
+    def waiting(self) -> Sequence[Message]:
+        """The messages that are not answered yet, the oldest first."""
+        return self._waiting
 
     def receive(self, message: Message) -> None:
         """Take a message of the client."""
-        message.first_sent_monotonic = message.first_sent + time.monotonic_ns() - time.time_ns()
+        message.received_monotonic = now = time.monotonic_ns()
+        message.first_sent_monotonic = message.first_sent + now - time.time_ns()
         self._waiting.append(message)
         self._has_waiting.set()
         self._has_answered_all.clear()
@@ -261,6 +266,8 @@ class FixTrader:
             else:
                 self._taken, run = await self._execution.next_round([*islice(self._waiting, _MAX_TOGETHER)])
                 await run()
+            duration_ns = time.monotonic_ns() - self._waiting[0].received_monotonic
+            count_round(self._requests, self._taken, self.feed.take_refusals(), duration_ns)
             was_busy = self.is_busy
             for _ in range(self._taken):
                 self._waiting.popleft()
