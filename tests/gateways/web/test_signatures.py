@@ -51,7 +51,7 @@ def test_a_form_has_at_most_64_parameters():
 
 def test_the_documented_examples_are_right():
     assert sign(SECRET, f"{QUERY}&{BODY}") == WHOLE
-    assert sign(SECRET, QUERY + BODY) == IN_TWO_PARTS
+    assert sign(SECRET, unsigned(QUERY, f"{BODY}&signature={IN_TWO_PARTS}")) == IN_TWO_PARTS
     assert account_of(f"{QUERY}&{BODY}&signature={WHOLE}") == 7
 
 
@@ -87,6 +87,7 @@ def test_a_request_is_as_old_as_its_window_at_most():
         (f"timestamp={NOW_MS * 1000 - 6_000_347}&recvWindow=6000.346", -1021),
         (f"timestamp={NOW_MS * 1000 + 1_000_001}", -1021),
         (f"timestamp={NOW_MS}&recvWindow=6000.3461", -1102),
+        (f"timestamp={NOW_MS}&recvWindow=6000.347", None),
         (f"timestamp={NOW_MS}&recvWindow=0", -1102),
         (f"timestamp={NOW_MS}&recvWindow=60000.001", -1102),
     ],
@@ -94,6 +95,14 @@ def test_a_request_is_as_old_as_its_window_at_most():
 def test_times_may_have_microseconds(times, code):
     with pytest.raises(ApiError, check=lambda error: error.code == code) if code else nullcontext():
         assert account_of(f"{times}&signature={sign(SECRET, times)}") == 7
+
+
+@pytest.mark.parametrize(
+    ("values", "age_ms", "left_ms"),
+    [({}, 0, 5000), ({}, 4000, 1000), ({}, 5000, 0), ({}, -1000, 6000), ({"recvWindow": "60000"}, 1, 59_999)],
+)
+def test_a_window_begins_at_the_timestamp_and_not_at_the_arrival(values, age_ms, left_ms):
+    assert require_recent(Parameters(values), (NOW_MS - age_ms) * 10**6, NOW_MS) == left_ms * 10**6
 
 
 def test_a_public_key_takes_only_the_signature_of_its_private_key():

@@ -14,7 +14,7 @@ import logging
 from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 from math import inf
 from secrets import token_bytes
 from typing import Any, Final, Self, TypeAlias
@@ -29,7 +29,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.session import TIMEOUT_S, SessionClient
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER
@@ -257,10 +257,9 @@ class GatewayClient:
 
     async def _send_together(self, client: _Session, requests: list[Request]) -> list[Request]:
         session = client.session
-        # gRPC loses the leader's refusal if a write crosses it, and the outcome of every batch is then unknown.  So the
-        # batches have to share one message, and the leader offers bundles only with its first answer on a stream.
-        max_batches = MAX_MESSAGES if session.driver.has_stream_answered else 1
-        parts = [*islice(self._batches_of(self._still_wanted(requests)), max_batches)]
+        wanted = self._still_wanted(requests)
+        max_batches = _max_batches(wanted, has_stream_answered=session.driver.has_stream_answered)
+        parts = [*islice(self._batches_of(wanted), max_batches)]
         streams = session.streams
         responses: list[asyncio.Future[pb.SubmitResponse]] = []
         try:
@@ -356,6 +355,17 @@ class GatewayClient:
         client, self._client = self._client, None
         if client is not None:
             await client.close()
+
+
+def _max_batches(requests: Sequence[Request], *, has_stream_answered: bool) -> int:
+    """How many batches of these requests may be in flight together."""
+    # gRPC loses the leader's refusal if a write crosses it, and the outcome of every batch is then unknown.  So the
+    # batches have to share one message, and the leader offers bundles only with its first answer on a stream.
+    if not has_stream_answered:
+        return 1
+    # Each repetition is a batch, and no refusal would tell its outcome.  So those of a backlog can share a round.
+    repetitions = [*takewhile(lambda request: request.is_repetition, requests[:WINDOW])]
+    return max(len(repetitions), MAX_MESSAGES)
 
 
 def _are_own(request: Request, reports: Sequence[ReportRow]) -> bool:

@@ -218,7 +218,7 @@ test("two equal clicks have different bytes, also while the clock stands", async
     signer.change("POST", "/sapi/v1/asset/transfer", { amount: "1" });
     await tellTime();
     paths.add(requests[0][0]);
-    await answer("transfer", {});
+    await answer("sapi", {});
   }
   assert.equal(paths.size, 2);
 });

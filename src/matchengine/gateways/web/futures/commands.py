@@ -37,8 +37,10 @@ async def execute(
     """
     server = futures.server
     response = server.orders.send(call, call.idempotency_key(f"futures {step}"), [] if refusal else [command])
+    if refusal:
+        server.turns[call.account].end()
     # A request whose name is shared may have to be sent under its second key, before the account's next request.
-    if futures.strict and not call.is_name_shared:
+    elif futures.strict and not call.is_name_shared:
         server.turns[call.account].pass_on(0)
     reports = await response
     if not reports:

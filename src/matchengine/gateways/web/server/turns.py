@@ -1,8 +1,8 @@
 """The order in which a strict gateway handles the requests that change an account.
 
 Rules of this file.  Requests take turns as they arrive, so that none overtakes another that has to wait for a read.  A
-request that has queued its commands passes its turn on, and is then in flight.  Any other request has its turn until it
-ends.  A request is known by its task.
+request that has queued its commands passes its turn on, and is then in flight.  A refused request changes nothing, so
+nobody waits until its refusal is logged.  Any other request has its turn until it ends.  A request is known by its task.
 """
 
 from __future__ import annotations
@@ -50,11 +50,11 @@ class Turns:
             self._lock.release()
 
     def end(self) -> None:
-        """The caller's request has ended."""
+        """The caller's request has ended, or will change nothing.  It may call this again."""
         request = asyncio.current_task()
         if request is self._holder:
             self._holder = None
             self._lock.release()
         else:
-            del self._in_flight[request]
+            self._in_flight.pop(request, None)
             self._landed.set()

@@ -52,8 +52,13 @@ async def _noted(spot: Spot, call: Call, response: Awaitable[list[ReportRow]]) -
 
 async def refuse(spot: Spot, call: Call, step: str, refusal: ApiError) -> None:
     """Raise the ``refusal``, unless the step has been executed: a repetition may fail for its own first execution."""
-    if not await first_response(spot, call, step, []):
+    response = first_response(spot, call, step, [])
+    if spot.strict:
+        spot.server.turns[call.account].end()
+    if not await response:
         raise refusal
+    if spot.strict:
+        await spot.server.turns[call.account].take(call.deadline_s)
 
 
 async def send(spot: Spot, call: Call, step: str, commands: Sequence[pb.Command]) -> list[ReportRow]:
