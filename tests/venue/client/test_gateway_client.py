@@ -27,7 +27,7 @@ from matchengine.v1.machine_pb2 import SESSION_STATUS_OK as OK
 from matchengine.venue.client import gateway_client
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.lost_outcomes import OutcomeLostError
-from matchengine.venue.client.request_batches import KeyForgottenError, KeyOwner
+from matchengine.venue.client.request_batches import KeyForgottenError, KeyOwner, Listing
 from matchengine.venue.client.windows import Window
 
 KEY = pb.IdempotencyKey(name=b"k" * 16, made_time=1)
@@ -55,6 +55,12 @@ MALFORMED = [pb.Report(reason="MALFORMED_BATCH")]
 async def settle():
     for _ in range(10):
         await asyncio.sleep(0)
+
+
+def pass_the_timeout(monkeypatch):
+    loop = asyncio.get_running_loop()
+    later_s = loop.time() + 601
+    monkeypatch.setattr(loop, "time", lambda: later_s)
 
 
 class Leader:
@@ -153,6 +159,9 @@ RULES = {
     "nor does its first response": ({}, [response(KEY_USED), response(of=[8])], OutcomeLostError),
     "the first response may be empty": ({}, [response(KEY_USED), response()], []),
     "with a shared key it may be another's": ({"is_shared": True}, [response(KEY_USED), response(), DONE], EXECUTED),
+    "but not that to a table": ({"is_shared": True}, [response(OK)], OutcomeLostError),
+    "a question with a shared key asks twice": ({"commands": 0, "is_shared": True}, [response(OK), response(OK)], []),
+    "the first report may be a counterparty's": ({"commands": 0}, [response(KEY_USED), response(of=[8, 7])], [8, 7]),
     "a question finds nothing": ({"commands": 0}, [response(OK)], []),
     "a question finds the first response": ({"commands": 0}, [response(KEY_USED), DONE], EXECUTED),
     "a question tries the second key": ({"commands": 0}, [response(KEY_USED), response(), response(OK)], []),
@@ -215,11 +224,39 @@ async def test_a_request_that_is_sent_again_keeps_its_place(leader):
     assert batch.requests.owners == [1, 2, 3]
 
 
+async def test_a_repetition_keeps_its_place_behind_a_table(leader):
+    requests = [leader.ask(8), leader.ask()]
+    await leader.answer(response(LATE, KEY_USED))
+    await leader.answer(response(of=[8]), DONE)
+    assert [*map(outcome, requests)] == [[8], EXECUTED]
+
+
+async def test_requests_of_different_sizes_get_their_own_reports(leader):
+    requests = [leader.ask(account, commands=account) for account in (2, 1, 3)]
+    await leader.answer(response(of=[2, 2, 1, 3, 3, 3]))
+    assert [*map(outcome, requests)] == [[2, 2], [1], [3, 3, 3]]
+    assert [report.command for report in requests[2].result()] == [0, 1, 2]
+
+
 async def test_only_a_later_request_of_its_own_account_ends_a_window(leader):
     requests = [leader.ask(account, key=None) for account in (7, 8, 7)]
     await leader.answer(response(LATE, LATE, OK, of=[7]))
     await leader.answer(response(of=[8]))
     assert [*map(outcome, requests)] == [DeadlineError, [8], EXECUTED]
+
+
+async def test_neither_an_executed_batch_nor_a_question_hides_that_a_request_was_overtaken(leader):
+    requests = [leader.ask(), leader.ask(key=None), leader.ask(commands=0), leader.ask()]
+    await leader.answer(DONE, response(LATE), response(OK, OK, of=[7]))
+    await leader.answer()
+    assert [*map(outcome, requests)] == [EXECUTED, DeadlineError, [], EXECUTED]
+
+
+async def test_a_later_request_with_an_unreadable_response_ends_a_window(leader):
+    requests = [leader.ask(key=None), leader.ask()]
+    await leader.answer(response(LATE), response(reports=MALFORMED))
+    await leader.answer()
+    assert [*map(outcome, requests)] == [DeadlineError, OutcomeLostError]
 
 
 async def test_a_later_request_with_an_unknown_outcome_ends_a_window_too(leader):
@@ -240,11 +277,28 @@ async def test_a_timeout_is_an_unknown_outcome_only_for_what_was_sent(leader, mo
     sent = leader.ask()
     await settle()
     waiting = leader.ask()
-    loop = asyncio.get_running_loop()
-    later_s = loop.time() + 601
-    monkeypatch.setattr(loop, "time", lambda: later_s)
+    pass_the_timeout(monkeypatch)
     await leader.answer(OUTDATED)
     assert (outcome(sent), outcome(waiting), leader.in_flight) == (UnknownOutcomeError, NoLeaderError, [])
+
+
+async def test_the_second_key_gets_no_more_time(leader, monkeypatch):
+    request = leader.ask(commands=0, is_shared=True)
+    await leader.answer(response(OK))
+    pass_the_timeout(monkeypatch)
+    await settle()
+    assert outcome(request) is UnknownOutcomeError
+
+
+def test_a_listing_that_is_told_again_does_not_bring_an_old_instrument_back():
+    old, new = (
+        {"instrument": number, "symbol": "ACME", "tick_size": "1", "lot_size": str(number)} for number in (1, 2)
+    )
+    listing = Listing(with_contracts=False)
+    listing.learn(pb.Listing(instruments=[old, new]))
+    current = listing.by_symbol["ACME"]
+    listing.learn(pb.Listing(instruments=[old]))
+    assert (listing.known.instruments, listing.by_symbol["ACME"]) == (2, current)
 
 
 async def test_a_backlog_of_late_requests_takes_one_round(leader):

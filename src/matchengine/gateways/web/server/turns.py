@@ -2,7 +2,8 @@
 
 Rules of this file.  Requests take turns as they arrive, so that none overtakes another that has to wait for a read.  A
 request that has queued its commands passes its turn on, and is then in flight.  A refused request changes nothing, so
-nobody waits until its refusal is logged.  Any other request has its turn until it ends.  A request is known by its task.
+nobody waits until its refusal is logged.  Any other request has its turn until it ends.  A request is known by its
+task.
 """
 
 from __future__ import annotations
