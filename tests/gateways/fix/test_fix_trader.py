@@ -167,3 +167,45 @@ async def test_the_time_of_a_reset_is_stored_if_the_level_allows_it(trader, log,
     say(trader, "A", 1, (98, 0), (108, 30), (141, "Y"))
     await trader.store()
     assert (log.stored.next_in, log.stored.began) == (2, began)
+
+
+def sent_since(trader, kind):
+    """The messages of a type since the last call."""
+    messages = Decoder().feed(bytes(trader.session.output))
+    trader.session.output.clear()
+    return [message for message in messages if message.type == kind]
+
+
+@pytest.mark.parametrize("answered", [0, 1])
+async def test_an_unanswered_question_is_repeated_and_either_answer_counts(trader, log, answered):
+    await tell(trader, 1)
+    for second in range(5):
+        trader.tick(START + second * SECOND)
+    questions = sent_since(trader, "1")
+    assert len(questions) == 2
+    say(trader, "0", 6, (112, questions[answered].get(112)))
+    trader.tick(START + 5 * SECOND)
+    await trader.store()
+    assert log.stored.reported == 3
+
+
+async def test_a_resend_request_for_processed_messages_is_repeated_until_it_is_answered(trader):
+    say(trader, "0", 6)
+    trader.session.tick(START + 10 * SECOND)
+    assert [each.get(7) for each in sent_since(trader, "2")] == ["4", "4"]
+    say(trader, "4", 4, (43, "Y"), (122, format_time(START)), (123, "Y"), (36, 7))
+    trader.session.tick(START + 20 * SECOND)
+    assert not sent_since(trader, "2")
+
+
+async def test_a_resend_request_is_not_repeated_while_its_answer_arrives_or_waits_to_be_read(trader):
+    session = trader.session
+    say(trader, "0", 50)
+    session.output.clear()
+    session.tick(START + 10 * SECOND, is_reading=False)
+    (resent,) = Decoder().feed(encode("0", 6, format_time(START), (43, "Y"), (122, format_time(START))))
+    session.receive(resent, START + 19 * SECOND)
+    session.tick(START + 28 * SECOND)
+    assert not sent_since(trader, "2")
+    session.tick(START + 29 * SECOND)
+    assert sent_since(trader, "2")

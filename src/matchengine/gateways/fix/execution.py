@@ -89,6 +89,7 @@ class MessageExecutor:
         # Before any rejection: the gateway that got the message first may have had other settings.
         if is_only_answered(first):
             return self._answering(await self._outcomes.find([*takewhile(is_only_answered, waiting)]))
+        self._outcomes.forget()
         if is_repeated(first):
             if first not in self._earlier_attempts:
                 self._earlier_attempts = await self._outcomes.find_repeated(waiting)

@@ -23,8 +23,8 @@ from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.typed_records import ReportRow, row_of
 
-#: This many unread reports are searched.  Those of a lost gateway's last requests are among the first.
-_MAX_UNREAD: Final = 10_000
+#: Unread reports are searched so far around the last one that has answered a request: both come in the same order.
+_MAX_DISTANCE: Final = 10_000
 #: The accuracy of the time at which a request was first sent.
 _ACCURACY_NS: Final = 2 * SECOND
 
@@ -41,7 +41,8 @@ class FirstReports:
     def __init__(self, reader: ExchangeReader, reported: int, last_known: int) -> None:
         self._reader = reader
         self._next = reported + 1
-        self._last = min(last_known, reported + _MAX_UNREAD)
+        self._last = last_known
+        self._last_taken = reported
         self._unread: dict[_Key, list[ReportRow]] = {}
 
     async def take_unread(self, request: Message) -> ReportRow | None:
@@ -50,16 +51,21 @@ class FirstReports:
         candidates = self._unread.get(_key_of(request), [])
         for place, report in enumerate(candidates):
             if _agrees(report, request):
+                self._last_taken = report.sequence
                 return candidates.pop(place)
         return None
 
     async def _read_unread(self) -> None:
-        while self._next <= self._last:
+        while self._next <= min(self._last, self._last_taken + _MAX_DISTANCE):
+            self._forget_before(self._last_taken - _MAX_DISTANCE)
             page = await self._reader.executions(first=self._next, all_reports=True)
             for report in map(row_of, page.reports):
                 if report.sequence <= self._last and report.futures is None:
                     self._unread.setdefault((report.exec_type, client_id(report)), []).append(report)
             self._next = page.next if page.more else self._last + 1
+
+    def _forget_before(self, sequence: int) -> None:
+        self._unread = {key: some for key, some in self._unread.items() if some and some[-1].sequence >= sequence}
 
     async def is_in_order(self, request: Message, order_id: int) -> bool:
         """Whether the request's first report is among the reports of an order; may raise GapError."""

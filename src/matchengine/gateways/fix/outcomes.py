@@ -28,6 +28,7 @@ from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.reports import OutgoingMessage
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import parse_time
+from matchengine.gateways.fix.used_names import UsedNames
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.typed_records import ReportRow
@@ -36,6 +37,8 @@ logger = logging.getLogger(__name__)
 
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
+#: For more resent requests in a round, it is cheaper to read the account's recent reports than each order.
+_FEW_REQUESTS: Final = 64
 
 #: What a message is answered with: the status of an order as it was read or as it has ended, a rejection, a finished
 #: answer, or a refusal because of the retention.  None if the feed has the answer.
@@ -56,6 +59,7 @@ class Outcomes:
         self._feed = feed
         self._first_reports = first_reports
         self._parse = parse
+        self._used_names: UsedNames | None = None
 
     async def find(self, messages: Sequence[Message]) -> dict[Message, Outcome]:
         """The outcomes of status requests and of messages that were processed before, in their order."""
@@ -68,7 +72,27 @@ class Outcomes:
             elif message.type == CANCEL:
                 # The report of a cancellation does not name the request if another gateway has executed that.
                 outcomes[message] = report
-        return outcomes | await read_together(self._read_outcome, to_read)
+        unexecuted = {message: self._not_executed(message) for message in await self._without_reports(to_read)}
+        others = [message for message in to_read if message not in unexecuted]
+        return {**outcomes, **unexecuted, **await read_together(self._read_outcome, others)}
+
+    def forget(self) -> None:
+        """Free the memory that :meth:`find` needs for a backlog."""
+        self._used_names = None
+
+    async def _without_reports(self, messages: Sequence[Message]) -> list[Message]:
+        """Of many resent requests, those whose orders have certainly had no report since they were first sent."""
+        names = {each: each.get(FIRST_REPORTS[each.type][1]) for each in messages if each.type in FIRST_REPORTS}
+        if len(names) <= _FEW_REQUESTS:
+            return []
+        self._used_names = self._used_names or UsedNames(self._reader, self._feed.position)
+        since_ns = min(each.first_sent for each in names) - _DELAY
+        unused = await self._used_names.unused(names.values(), since_ns, next(iter(names)).get(Tag.Symbol))
+        found = [message for message, name in names.items() if name in unused]
+        for message in found:
+            if message.type != CANCEL:
+                self._feed.note_rejected(names[message])
+        return found
 
     async def find_repeated(self, messages: Iterable[Message]) -> dict[Message, Outcome]:
         """For the first messages with PossResend: the outcome of an earlier attempt, or None if there was none."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import Final, NamedTuple
@@ -43,7 +43,7 @@ _ORDERLY_S: Final = 5.0
 _MAX_CANCELED: Final = 4_000
 #: This many ClOrdIDs of a session's last rejected requests are remembered.  Older ones cost a read.
 _MAX_REJECTED: Final = 10_000
-#: This many of the last reports are kept, for requests that come too late for their orders.
+#: The last reports of this many ClOrdIDs are kept, for requests that come too late for their orders.
 _MAX_RECENT: Final = 64
 #: Every report is compared with it, and to look up a member of an enum takes longer than that.
 _NEW: Final = ReportType.NEW
@@ -85,7 +85,7 @@ class ReportFeed:
         self._refusals: list[str] = []
         self._market_ns = market_ns
         self.orders = OrderTracker()
-        self._recent = deque[ReportRow](maxlen=_MAX_RECENT)
+        self._recent = OrderedDict[str, ReportRow]()
         self.pending = PendingRequests()
         #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
         self.canceled = OrderedDict[str, int]()
@@ -110,7 +110,7 @@ class ReportFeed:
 
     def just_ended(self, name: str, symbol: str) -> ReportRow | None:
         """The last report of the order that had a ClOrdID last, if that has just ended in this market."""
-        last = next((report for report in reversed(self._recent) if client_id(report) == name), None)
+        last = self._recent.get(name)
         return None if last is None or is_open(last) or last.symbol != symbol else last
 
     def note_rejected(self, name: str) -> None:
@@ -247,7 +247,10 @@ class ReportFeed:
             names = f"{name}\x0141={report.orig_text_id or report.orig_cl_ord_id}"
         if (before := self.orders.update(report)) is not None:
             report.side = before.side
-        self._recent.append(report)
+        self._recent[name] = report
+        self._recent.move_to_end(name)
+        if len(self._recent) > _MAX_RECENT:
+            self._recent.popitem(last=False)
         self.rejected.pop(name, None)
         if request is not None:
             self.pending.remove(request)

@@ -42,8 +42,9 @@ class ShapeReader:
 
     def _can_teach(self, message: Message) -> bool:
         """Whether all messages with the same tags are correct if their values are."""
-        # A message that is sent again needs another field.
-        if message.type not in self._dictionary or Tag.PossDupFlag in message.values:
+        # Whether OrigSendingTime is required depends on the value of PossDupFlag.
+        may_lack_field = Tag.PossDupFlag in message.values and Tag.OrigSendingTime not in message.values
+        if message.type not in self._dictionary or may_lack_field:
             return False
         return self._dictionary.is_flat(message) and self._dictionary.check(message) is None
 
