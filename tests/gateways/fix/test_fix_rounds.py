@@ -62,7 +62,7 @@ async def test_late_requests_of_all_kinds_share_one_round_and_read_no_order(exch
 
     heads = for_each(lambda name: [f"8 {name} 8", f"9 {name}b 8", f"9 cancel-{name}b 8", "r all"])
     assert await answers_to(exchange, for_each(quote)) == [f"{head} {LATE}" for head in heads]
-    assert exchange.trips == ["numbers", "read"]
+    assert exchange.trips == ["read", "numbers"]
 
 
 async def test_cancels_of_late_orders_share_the_round_of_new_orders(exchange):
@@ -71,6 +71,21 @@ async def test_cancels_of_late_orders_share_the_round_of_new_orders(exchange):
     answers = await answers_to(exchange, late, exchange.trips.clear, timely)
     assert answers[len(late) :] == for_each(lambda name: [f"9 cancel-{name} 8 UNKNOWN_ORDER", f"0 {name}b 0"])
     assert exchange.trips == ["read", "commit"]
+
+
+async def test_a_round_goes_on_from_late_orders_to_their_timely_cancels(exchange):
+    late = [request("D", name, age_s=LATE_S) for name in NAMES]
+    await answers_to(exchange, late + for_each(lambda name: [cancel(name), request("D", f"{name}b")]))
+    assert exchange.trips == ["read", "commit"]
+
+
+@pytest.mark.usefixtures("still_clocks")
+async def test_more_of_the_window_is_kept_while_the_way_to_the_leader_is_slow(exchange):
+    submit = exchange.submit
+    exchange.submit = lambda commands, window: submit(commands, window.extended(-3 * SECOND))
+    slow = [request("D", "a", age_s=7.5), request("D", "b", age_s=5.5)]
+    later = [request("D", "c", age_s=6.5)]
+    assert await answers_to(exchange, slow, later, window_s=10) == [f"8 a 8 {LATE}", "0 b 0", "0 c 0"]
 
 
 async def test_cancels_of_orders_that_ended_long_ago_share_their_reads(exchange):
@@ -91,7 +106,7 @@ async def test_rejections_for_a_client_that_is_away_share_their_reads(exchange):
     late = [cancel(name, age_s=LATE_S) for name in NAMES]
     answers = await answers_to(exchange, lambda: record_ended(exchange), late, is_connected=False)
     assert answers == [f"9 cancel-{name} 4 {LATE}" for name in NAMES]
-    assert exchange.trips == ["numbers", "read", "read"]
+    assert exchange.trips == ["read", "numbers", "read", "read"]
 
 
 async def test_resent_requests_with_unread_reports_read_no_order(exchange):
@@ -291,3 +306,22 @@ async def test_no_name_is_unused_if_reports_are_missing_or_the_clock_is_not_real
     exchange.record("a")
     vars(exchange).update(doubt)
     assert await UsedNames(exchange, 1).unused(["b"], time.time_ns(), "XYZ") == set()
+
+
+async def test_a_replacement_that_has_ended_its_order_is_recognized_by_its_names(exchange):
+    exchange.record("b", "5", orig_text_id="a", leaves_qty="0")
+    assert await FirstReports(exchange, 0, 1).take_unread(request("G", "b", {41: "a", 38: "3"})) is not None
+
+
+async def test_a_resent_market_order_is_recognized_without_a_price(exchange):
+    exchange.record("a")
+    assert await FirstReports(exchange, 0, 1).take_unread(request("D", "a", {40: "1", 44: "0"})) is not None
+
+
+async def test_the_search_for_unused_names_is_bounded_however_long_the_history_is(exchange, monkeypatch):
+    monkeypatch.setattr("matchengine.gateways.fix.used_names._STEP", 10)
+    monkeypatch.setattr("matchengine.gateways.fix.used_names._MAX_REPORTS", 30)
+    for sequence in range(1, 101):
+        exchange.record("a", exchange_time=sequence)
+    assert await UsedNames(exchange, 100).unused(["b"], 85, "XYZ") == {"b"}
+    assert await UsedNames(exchange, 100).unused(["b"], 5, "XYZ") == set()

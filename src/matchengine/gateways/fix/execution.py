@@ -79,6 +79,9 @@ class MessageExecutor:
         #: What :meth:`Outcomes.find_repeated` has found last.
         self._earlier_attempts: dict[Message, Outcome] = {}
         self._settings = settings
+        self._usual_transit_s = min(settings.recv_window_s * _TRANSIT_SHARE, _MAX_TRANSIT_S)
+        #: It grows while rounds reach the leader too late.
+        self._transit_s = self._usual_transit_s
         self._late_reason = (
             f"{reports.LATE}: not executed within {settings.recv_window_s:g} s of being sent, and never will be"
         )
@@ -96,8 +99,10 @@ class MessageExecutor:
             attempts = self._earlier_attempts
             if executed := [*takewhile(lambda message: attempts.get(message) is not None, waiting)]:
                 return self._answering({message: attempts[message] for message in executed})
-        if requests := self._take_together(waiting):
-            return Round(len(requests), partial(self._execute, requests))
+        # Otherwise a cancel of a late order would end the round, and be late itself by the next one.
+        is_caught_up = self._is_new_request(first) and self._lateness()(first) and await self._feed.catch_up()
+        if requests := self._take_together(waiting, is_caught_up=is_caught_up):
+            return Round(len(requests), partial(self._execute, requests, was_caught_up=is_caught_up))
         request = self._read(first)
         if request.reason:
             return Round(1, partial(self._execute, [request]))
@@ -234,10 +239,14 @@ class MessageExecutor:
         while valid := [request for request in requests if not request.reason]:
             commands = [each.command for each in valid if each.command]
             try:
-                return valid, await self._submit(commands, self._window_of(valid))
+                answer = await self._submit(commands, self._window_of(valid))
             except DeadlineError:
+                self._transit_s = min(2 * self._transit_s, self._settings.recv_window_s / 2)
                 # The messages are counted together, so they had the earliest of their windows.
                 self._reject_late(valid)
+            else:
+                self._transit_s = self._usual_transit_s
+                return valid, answer
         if any(request.reason == self._late_reason for request in requests):
             await self._pass_over()
         return [], []
@@ -255,7 +264,7 @@ class MessageExecutor:
         window_s = self._settings.recv_window_s
         if not window_s:
             return lambda _: False
-        max_age_s = window_s - min(window_s * _TRANSIT_SHARE, _MAX_TRANSIT_S)
+        max_age_s = window_s - self._transit_s
         limit = Window.from_now(-round(max_age_s * SECOND))
         return lambda message: message.first_sent_monotonic <= limit.monotonic_ns or message.first_sent <= limit.wall_ns
 
