@@ -228,7 +228,7 @@ test("a refusal is not an unknown outcome, and tells its end", async () => {
     const told = submit("order-form");
     await tellTime();
     await answer("order", { code: -1003, msg: "Too many.", data: { serverTime: 1000, retryAfter: 61_000 } }, status);
-    assert.match(told.textContent, /^Not placed: Too many; refused until .*\d\d:\d\d:\d\d\.$/);
+    assert.match(told.textContent, /^Not placed: Too many; refused until .*\d\d:\d\d:\d\d\. If .* may have taken effect/);
     assert.equal(requests.length, 0);
   }
 });

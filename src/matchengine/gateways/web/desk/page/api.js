@@ -17,6 +17,8 @@ const TOO_OLD = -1021;
 const TIMED_OUT = 408;
 /** The statuses of a request beyond a limit, which has had no effect. */
 const OVER_LIMIT = [418, 429];
+/** A limit turns a request away unread, and the page cannot see whether that was the browser's own resend. */
+const MAYBE_RESENT = "If the connection broke, an earlier attempt may have taken effect, so check before you try again";
 /** The code for what is beyond the retention of the journal. */
 export const NOT_KEPT = -1127;
 
@@ -123,7 +125,8 @@ export class Signer {
 
   /**
    * Change something, and repeat the request until its outcome is known; `onRepeat()` is called before each
-   * repetition.  Returns null if the outcome stays unknown.  After an error the request has had no effect.
+   * repetition.  Returns null if the outcome stays unknown.  After an error the request has had no effect, unless
+   * the error says otherwise.
    */
   async change(method, path, values, onRepeat) {
     const send = await this.signed(method, path, values);
@@ -134,7 +137,9 @@ export class Signer {
       } catch (error) {
         // These say nothing about an earlier attempt, which the browser may have made by itself.
         if (error.code === TOO_OLD || (isRepeated && error.status === 401)) return null;
-        const awaitsEarlierOutcome = isRepeated && OVER_LIMIT.includes(error.status);
+        const isOverLimit = OVER_LIMIT.includes(error.status);
+        if (isOverLimit) error.message = `${error.message.replace(/\.$/, "")}. ${MAYBE_RESENT}`;
+        const awaitsEarlierOutcome = isRepeated && isOverLimit;
         const isRefusal = error.status < 500 && error.status !== TIMED_OUT;
         if (isRefusal && !awaitsEarlierOutcome) throw error;
       }
