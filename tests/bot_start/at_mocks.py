@@ -4,12 +4,12 @@ It prints the command's output, and the first bytes of each connection or datagr
 """
 
 import json
+import select
 import socket
 import socketserver
 import subprocess
 import sys
 import threading
-import time
 from pathlib import Path
 
 REMOTE = "192.0.2.1"
@@ -25,7 +25,8 @@ class Mock(socketserver.BaseRequestHandler):
         received.append([self.server.server_address[0], data.decode("latin-1")])
         if data.startswith(b"GET /slow"):
             self.request.sendall(RESPONSE[:-1])
-            time.sleep(0.2)
+            # The pause of a slow host, which ends early if the client gives up.
+            select.select([self.request], [], [], 0.2)
             self.request.sendall(RESPONSE[-1:])
         elif is_datagram:
             # As a name server that knows no name.
