@@ -81,7 +81,7 @@ def set_up_services(root):
         "systemctl enable matchengine@nodeA",
         START_NODE,
         without(block_with("instrument add").changed(ONE_NODE), "member add"),
-        without(block_with("/web.env").changed(ONE_NODE | {" --now": ""}), "https", "nginx"),
+        without(block_with("/web.env").changed(ONE_NODE | {" --now": "", "10.0.1.2": "127.0.0.1"}), "https", "nginx"),
         f"({block_with('access key').text}) >key.txt",
         STOP_NODE,
         "systemctl enable trader",
