@@ -16,10 +16,12 @@ from tests.gateways.fix.scripted_exchange import (
 )
 
 from matchengine.errors import DeadlineError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND
 from matchengine.gateways.fix.used_names import UsedNames
 from matchengine.venue.client.windows import Window
+from matchengine.venue.typed_records import ReportRow
 
 LATE = "OUTSIDE_RECV_WINDOW"
 NO_ORDER = "the exchange has accepted no such order"
@@ -325,3 +327,55 @@ async def test_the_search_for_unused_names_is_bounded_however_long_the_history_i
         exchange.record("a", exchange_time=sequence)
     assert await UsedNames(exchange, 100).unused(["b"], 85, "XYZ") == {"b"}
     assert await UsedNames(exchange, 100).unused(["b"], 5, "XYZ") == set()
+
+
+async def test_a_mass_cancel_is_answered_in_its_turn(exchange):
+    submit = exchange.submit
+
+    async def cancel_none(commands, window):
+        if commands[0].HasField("cancel_all"):
+            return [ReportRow(exec_type=ReportType.ALL_CANCELED)]
+        return await submit(commands, window)
+
+    exchange.submit = cancel_none
+    messages = [request("D", "a"), request("q", "all", {530: "1"}), request("D", "b")]
+    assert await answers_to(exchange, messages) == ["0 a 0", "r all", "0 b 0"]
+
+
+async def test_orders_and_their_cancels_share_one_commit(exchange):
+    await answers_to(exchange, for_each(lambda name: [request("D", name), cancel(name)]))
+    assert exchange.trips == ["commit"]
+
+
+async def test_a_cancel_of_another_sessions_new_order_is_answered_by_its_own_name(exchange):
+    assert await answers_to(exchange, lambda: exchange.record("a"), [cancel("a")]) == ["0 a 0", "4 cancel-a 4"]
+
+
+async def test_a_cancel_must_not_have_the_name_of_another_open_order(exchange):
+    exchange.record("a")
+    exchange.record("cancel-a")
+    (answer,) = await answers_to(exchange, [cancel("a")])
+    assert answer.startswith("9 cancel-a 0 DUPLICATE")
+
+
+async def test_a_resent_invalid_order_gets_its_rejection_again_and_hides_no_namesake(exchange):
+    exchange.record("a")
+    exchange.record_cancel("a")
+    invalid = [request("D", "b", {1: "9"}, is_known=True), request("D", "a", {1: "9"})]
+    answers = await answers_to(exchange, invalid, [cancel("a")])
+    assert answers[0].startswith("8 b 8 Account(1)")
+    assert answers[2] == "9 cancel-a 4 UNKNOWN_ORDER"
+
+
+async def test_no_request_is_told_of_an_unknown_order_that_may_be_just_beyond_the_retention(exchange):
+    exchange.known_since = time.time_ns()
+    change, status = await answers_to(exchange, [cancel("a"), request("H", "a")])
+    assert change.startswith("9 cancel-a 8 the order is not open;")
+    assert status.startswith("j ")
+
+
+@pytest.mark.usefixtures("still_clocks")
+async def test_a_repetition_is_not_executed_if_the_retention_ends_just_before_it(exchange):
+    exchange.known_since = time.time_ns() - 5 * SECOND
+    (answer,) = await answers_to(exchange, [request("D", "a", POSS_RESEND)])
+    assert answer.startswith("j ")
