@@ -52,7 +52,7 @@ services:
 
   web:
     <<: *node
-    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/web", "--keys", "/data/web-keys.json", "--probes", "0.0.0.0:9101"]
+    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/web", "--probes", "0.0.0.0:9101", "--keys", "/data/web-keys.json"]
     ports: ["127.0.0.1:8080:8080"]
     volumes: ["web-tls:/certs/web:ro", "web:/data"]
 
