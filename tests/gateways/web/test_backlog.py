@@ -84,7 +84,7 @@ class Quoters:
     async def keep_quoting(self, rate, began_s):
         async with asyncio.TaskGroup() as quotes:
             for number in range(rate * MAX_S):
-                if (early_s := began_s + number / rate - time.monotonic()) > 0:
+                while (early_s := began_s + number / rate - time.monotonic()) > 0:
                     await asyncio.sleep(early_s)
                 quotes.create_task(self.quote(number // rate))
 
@@ -109,7 +109,8 @@ async def test_bots_at_half_of_the_capacity_trade_again_after_an_outage(tmp_path
         try:
             await until(bots.passed.total, "the bots trade")
             node.freeze()
-            await asyncio.sleep(OUTAGE_S)
+            end_s = time.monotonic() + OUTAGE_S
+            await until(lambda: time.monotonic() >= end_s, "the outage ends", pause_s=0.1, timeout_s=MAX_S)
             node.thaw()
             thawed_s = time.monotonic() - began_s
             first = int(thawed_s) + 1
