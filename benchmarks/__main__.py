@@ -28,6 +28,7 @@ from benchmarks import (
     history,
     journal,
     latency,
+    order_books,
     readers,
     recovery,
     single_orders,
@@ -46,6 +47,7 @@ from matchengine.replication.host.run_node import calm_the_collector
 #: Its comparison with an earlier release has the block beside_NAME.
 GROUPS = {
     "main": {
+        "order_book": order_books.beside_peers,
         "bots": bots.requests,
         "fix": fix.orders,
         "single": single_orders.clients,
@@ -81,8 +83,8 @@ MIN_ROUNDS = 5
 _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
-#: These parts play candles, and no flow of orders.
-_OF_CANDLES = ("history", "polling", "backtest")
+#: These parts play candles or orders of their own.
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest")
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -137,7 +139,7 @@ def _conditions(record: Record, part: str) -> str:
     day = datetime.fromtimestamp(record.path.stat().st_mtime, UTC)
     setup = record.setup
     how = "Counted" if part in COUNTED else f"Measured in {record.count(part)} rounds"
-    flow = "" if part in _OF_CANDLES else f" Flow: {setup['flow']}."
+    flow = "" if part in _WITHOUT_FLOW else f" Flow: {setup['flow']}."
     return f"{how} on {day:%Y-%m-%d}, with {setup['machine']}.{flow}"
 
 

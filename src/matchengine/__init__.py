@@ -51,6 +51,7 @@ from matchengine.replication.raft.types import Entry, Role
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 
 if TYPE_CHECKING:
+    from matchengine.book.order_book import OrderBook
     from matchengine.replication.client.blocking import BlockingClient
     from matchengine.replication.client.channel_pool import ClusterIdentity
     from matchengine.replication.client.client import Client, MachineClient
@@ -59,7 +60,8 @@ if TYPE_CHECKING:
     from matchengine.replication.node import Node
     from matchengine.replication.restoring import restore
     from matchengine.venue.client import fundings
-    from matchengine.venue.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
+    from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+    from matchengine.venue.client.order_constants import BUY, DAY, FOK, GTC, IOC, SELL
 
 __all__ = [
     "BUY",
@@ -105,6 +107,7 @@ __all__ = [
     "NodeTooOldError",
     "NotLeaderError",
     "NothingNewError",
+    "OrderBook",
     "Queryable",
     "RaftNode",
     "RecoveryError",
@@ -132,9 +135,7 @@ __all__ = [
 compat.MovedModules.install()
 
 _LAZY = {
-    "BUY": "matchengine.venue.client.exchange",
-    **dict.fromkeys(("DAY", "FOK", "GTC", "IOC"), "matchengine.venue.client.exchange"),
-    "SELL": "matchengine.venue.client.exchange",
+    **dict.fromkeys(("BUY", "SELL", "DAY", "FOK", "GTC", "IOC"), "matchengine.venue.client.order_constants"),
     "BlockingClient": "matchengine.replication.client.blocking",
     "Client": "matchengine.replication.client.client",
     "ClusterIdentity": "matchengine.replication.client.channel_pool",
@@ -143,6 +144,7 @@ _LAZY = {
     "MachineClient": "matchengine.replication.client.client",
     "Node": "matchengine.replication.node",
     "NodeConfig": "matchengine.replication.config",
+    "OrderBook": "matchengine.book.order_book",
     "RaftNode": "matchengine.replication.host.raft_node",
     "restore": "matchengine.replication.restoring",
 }

@@ -279,6 +279,7 @@ MOVED: Final = {
 #: The modules whose ``__all__`` is the public API, in the order of docs/reference/releases.md.
 PUBLIC_MODULES: Final = (
     "matchengine",
+    "matchengine.book",
     "matchengine.sync",
     "matchengine.store",
     "matchengine.client",

@@ -23,7 +23,13 @@ TUTORIAL = ROOT / "docs/guides/tutorial.md"
 #: So that those who follow a market see something.
 MARKET = "matchengine market ACME --price 200 --rate 10 --seconds 3600 &>market.txt &\n"
 #: Their programs are run by tests/docs.
-PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/reference/levels.md", *LIBRARY_PAGES, "docs/guides/store.md"}
+PROGRAMS_RUN_ELSEWHERE = {
+    "README.md",
+    "docs/reference/levels.md",
+    *LIBRARY_PAGES,
+    "docs/guides/store.md",
+    "docs/guides/order-book.md",
+}
 
 
 def is_run_here(block: Block) -> bool:

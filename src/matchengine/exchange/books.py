@@ -265,6 +265,9 @@ class Books(OpenOrders, Protocol):
     def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
         """The displayed quantity and the number of orders at a price."""
 
+    def order_ids_at(self, instrument: int, side: int, price: int) -> list[int]:
+        """The displayed orders at a price, from the front of its queue."""
+
     def queue(self, instrument: int, side: int, after: int, most: int) -> bytes:
         """The next orders of a side behind that with the id ``after``, or from the first one on, as updates ADDED."""
 

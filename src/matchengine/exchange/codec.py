@@ -5,7 +5,8 @@ its field, and bytes that do not have the layout, raise ValueError.  Only the ex
 valid.
 
 Rules of this file.  Only this package uses the structs of ``layout.py`` for these records; compiled code has
-``kernel/records.pxd``.  Code that looks through many records without unpacking them reads single fields: a record's
+``kernel/records.pxd``, and ``matchengine.book`` has its own views of them.
+Code that looks through many records without unpacking them reads single fields: a record's
 type, which is its first byte, and the fields whose offsets ``full_reports.py`` names.  The names that ``__all__``
 leaves out are for such code.
 """

@@ -109,6 +109,11 @@ class EngineQueries:
         self._known(instrument)
         return self._books.price_level(instrument, Side(side), price) if 0 < price <= MAX_INT64 else (0, 0)
 
+    def orders_at(self, instrument: int, side: int, price: int) -> list[OpenOrder]:
+        """The displayed orders at a price, from the front of its queue."""
+        order_ids = self._books.order_ids_at(self._known(instrument), side, price)
+        return [*filter(None, map(self.order_by_id, order_ids))]
+
     def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
         """The ``most`` orders of a side that trade first, in this order.
 

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
-from typing import Final, NoReturn, TypeAlias, TypeVar, cast
+from typing import Final, NoReturn, Protocol, TypeAlias, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -172,6 +172,14 @@ class MatchingEngine(EngineQueries):
         while (chunks := execution.step()) is None:
             pass
         return b"".join(chunks)
+
+    def order_executor(self) -> Callable[[bytes, int], bytes]:
+        """:meth:`execute` for well-formed batches of kind 1 at the present :attr:`time`, until the next restore.
+
+        The kernel does that in one call, which is faster, and which Ctrl-C cannot leave half done.  The engine must
+        have no contract and no anonymous instrument, and must not record.
+        """
+        return cast("_Kernel", self._books).execute if self.is_on_kernel else self.execute
 
     def begin(
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None, index: int = 0
@@ -629,6 +637,11 @@ class BatchExecution:
         next(self._steps, None)
         self.reports, answer = done
         return answer
+
+
+class _Kernel(Protocol):
+    def execute(self, batch: bytes, time: int, /) -> bytes:
+        """Begin and finish a batch, and return its answer."""
 
 
 class _LostBooks:

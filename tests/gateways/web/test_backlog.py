@@ -84,7 +84,7 @@ class Quoters:
     async def keep_quoting(self, rate, began_s):
         async with asyncio.TaskGroup() as quotes:
             for number in range(rate * MAX_S):
-                while (early_s := began_s + number / rate - time.monotonic()) > 0:
+                while (early_s := began_s + number / rate - time.monotonic()) > 0:  # noqa: ASYNC110 - the pace
                     await asyncio.sleep(early_s)
                 quotes.create_task(self.quote(number // rate))
 

@@ -56,7 +56,14 @@ cdef class Kernel:
             texts.forget(&self.state, count)
         return count >= 0
 
-    def begin(self, bytes batch not None, int64_t time, uint64_t index):
+    def execute(self, bytes batch not None, int64_t time):
+        self.begin(batch, time, 0)
+        self.step(INT64_MAX)
+        self._take_changes([], [])
+        cdef tuple answer = chunks.take_answer(&self.state.reports, self.reports, time)
+        return answer[0] if len(answer) == 1 else b"".join(answer)
+
+    cpdef begin(self, bytes batch, int64_t time, uint64_t index):
         cdef State* state = &self.state
         if len(batch) % sizeof(Command) != sizeof(BatchHeader):
             raise ValueError(f"batch: {len(batch)} bytes are not a header and whole commands")
@@ -83,7 +90,7 @@ cdef class Kernel:
     def count_message(self, uint32_t account, int64_t time):
         return check.count_message(account_at(&self.state, names.find_account(&self.state, account)), time)
 
-    def step(self, int64_t work):
+    cpdef step(self, int64_t work):
         cdef State* state = &self.state
         cdef bint is_done
         state.work = work
@@ -103,6 +110,14 @@ cdef class Kernel:
     def finish(self):
         cdef State* state = &self.state
         cdef list phases = [], sequences = []
+        self._take_changes(phases, sequences)
+        full_reports = chunks.take(&state.full_reports, self.full_reports)
+        updates = chunks.take(&state.updates, self.updates)
+        answer = chunks.take_answer(&state.reports, self.reports, state.time)
+        return BatchOutcome(answer, self.notices, full_reports, updates, phases, sequences)
+
+    cdef _take_changes(self, list phases, list sequences):
+        cdef State* state = &self.state
         cdef const Change* change
         cdef uint32_t slot
         for slot in range(1, state.pools.phases.used):
@@ -115,10 +130,6 @@ cdef class Kernel:
                 sequences.append((change.instrument, change.value, instrument_at(state, change.instrument).sequence))
         clear_pool(&state.pools.phases)
         clear_pool(&state.pools.sequences)
-        full_reports = chunks.take(&state.full_reports, self.full_reports)
-        updates = chunks.take(&state.updates, self.updates)
-        answer = chunks.take_answer(&state.reports, self.reports, state.time)
-        return BatchOutcome(answer, self.notices, full_reports, updates, phases, sequences)
 
     def has_anonymous(self):
         return self.state.anonymous_instruments != 0
@@ -353,6 +364,9 @@ cdef class Kernel:
 
     def price_level(self, uint32_t instrument, uint8_t side, int64_t price):
         return views.price_level(&self.state, instrument, side, price)
+
+    def order_ids_at(self, uint32_t instrument, uint8_t side, int64_t price):
+        return views.order_ids_at(&self.state, instrument, side, price)
 
     def queue(self, uint32_t instrument, uint8_t side, uint64_t after, size_t most):
         return views.queue(&self.state, instrument, side, after, most)

@@ -66,7 +66,8 @@ cdef inline int reserve_rows(Pool* pool, uint32_t more) except -1:
     """Make room for this many further rows."""
     if pool.used + more <= pool.capacity:
         return 0
-    cdef size_t capacity = pool.used + max(more, pool.used)
+    # With only the room that is asked for, a small pool would be copied at each new row.
+    cdef size_t capacity = pool.used + max(2 * more, pool.used)
     if capacity > MAX_ROWS:
         raise MemoryError
     pool.rows = <char*> resized(pool.rows, capacity * pool.width)

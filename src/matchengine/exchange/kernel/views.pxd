@@ -26,6 +26,16 @@ cdef inline tuple price_level(const State* state, uint32_t instrument, uint8_t s
     return integer_of(level.shown), level.count
 
 
+cdef inline list order_ids_at(const State* state, uint32_t instrument, uint8_t side, int64_t price):
+    cdef const Level* level = _level(state, instrument, side, price)
+    cdef uint32_t slot = level.first
+    cdef list found = []
+    for _ in range(level.count):
+        found.append(order_at(state, slot).order_id)
+        slot = next_member(&state.pools.ladders, &order_at(state, slot).place)
+    return found
+
+
 cdef inline const Level* _level(const State* state, uint32_t instrument, uint8_t side, int64_t price) except NULL:
     """Row 0 if there is none."""
     if not BUY <= side <= SELL:

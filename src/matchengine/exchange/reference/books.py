@@ -255,6 +255,10 @@ class ReferenceBooks:
         orders = self.state.books[instrument].sides[side]
         return orders.depth.get(price, 0), len(orders.displayed.at(price_key(side, price)))
 
+    def order_ids_at(self, instrument: int, side: int, price: int) -> list[int]:
+        displayed = self.state.books[instrument].sides[side].displayed
+        return [order.order_id for order in displayed.at(price_key(side, price))]
+
     def queue(self, instrument: int, side: int, after: int, most: int) -> bytes:
         displayed = self.state.books[instrument].sides[side].displayed
         orders = displayed.after(self.state.orders[after].key, after) if after else displayed

@@ -26,28 +26,23 @@ from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.futures import FuturesClient
 from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Gathering, Recipients
 from matchengine.venue.client.journal_queries import JournalQueries
+from matchengine.venue.client.order_constants import BUY as BUY  # noqa: PLC0414
+from matchengine.venue.client.order_constants import DAY as DAY  # noqa: PLC0414
+from matchengine.venue.client.order_constants import FOK as FOK  # noqa: PLC0414
+from matchengine.venue.client.order_constants import GTC as GTC  # noqa: PLC0414
+from matchengine.venue.client.order_constants import IOC as IOC  # noqa: PLC0414
+from matchengine.venue.client.order_constants import SELL as SELL  # noqa: PLC0414
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
 from matchengine.venue.client.order_wire import OrderWire, TimedBatch, timed
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
-from matchengine.venue.client.sides import NamedSide
 from matchengine.venue.client.windows import Window, too_late
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
 
-
 #: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
 GATEWAY_UNREAD_BYTES: Final = 128 * 1024
-
-BUY: Final = cast("pb.Side", NamedSide.BUY)
-SELL: Final = cast("pb.Side", NamedSide.SELL)
-
-#: Good till cancel, immediate or cancel, fill or kill, until the trading day ends.
-GTC: Final = pb.TIME_IN_FORCE_GTC
-IOC: Final = pb.TIME_IN_FORCE_IOC
-FOK: Final = pb.TIME_IN_FORCE_FOK
-DAY: Final = pb.TIME_IN_FORCE_DAY
 
 _CHOICES_ARE_NOT_KEPT: Final = (
     "the cluster is at machine level %(level)d, where an amendment turns off post-only and self-trade prevention "

@@ -1,0 +1,7 @@
+"""An order book in your own process, and what its methods take and return."""
+
+from matchengine.book.arguments import BookRules, BookTerms
+from matchengine.book.order_book import OrderBook
+from matchengine.book.records import Depth, Order, PriceLevel, Replay, Trade, Uncrossing
+
+__all__ = ["BookRules", "BookTerms", "Depth", "Order", "OrderBook", "PriceLevel", "Replay", "Trade", "Uncrossing"]

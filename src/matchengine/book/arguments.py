@@ -1,0 +1,145 @@
+"""The keywords of an order book, and their checks.  They have the names that ``ExchangeClient`` has."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from enum import IntEnum
+from numbers import Integral
+from typing import Any, Final, TypedDict
+
+from matchengine.book.records import Order
+from matchengine.book.scales import Number, shown
+from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.types import FLOATING, MAX_INT64, Peg, Phase, SelfTrade, Side, TimeInForce
+from matchengine.venue.client.order_constants import DAY
+
+MAX_ACCOUNT: Final = 2**32 - 1
+
+
+class BookTerms(TypedDict, total=False):
+    """The further keywords of an order, which ``docs/reference/orders.md`` explains.  None is the same as omitted."""
+
+    #: "gtc", "ioc", "fok", "day", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
+    time_in_force: int | str | None
+    #: The book's time at which the order ends.
+    expire_time: int | datetime | None
+    post_only: bool
+    #: "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
+    self_trade: int | str | None
+    stop_price: Number | None
+    take_profit: bool
+    #: The distance of a trailing stop, such as 0.25 or "1.5%".
+    trail: Number | None
+    activation_price: Number | None
+    #: What an iceberg shows.
+    display_quantity: Number | None
+    min_quantity: Number | None
+    #: "primary", "market" or "midpoint".
+    peg: int | str | None
+    peg_offset: Number | None
+    floating: bool
+    #: The other OCO leg: an open order of the same account, or its ``cl_ord_id``.
+    partner: Order | int | str | None
+    #: For a market order, the maximum notional to trade, instead of a quantity.
+    amount: Number | None
+
+
+class BookRules(TypedDict, total=False):
+    """The rules of a book, as an instrument of the exchange has them.  0 or False removes a rule."""
+
+    #: "continuous", "pre-open", "opening-auction", "closing-auction", "volatility-auction", "closed" or "halted".
+    phase: int | str
+    pro_rata: bool
+    min_share: Number
+    top_order: bool
+    reprice_post_only: bool
+    refresh_seed: int
+    low_price: Number
+    high_price: Number
+    price_digits: int
+    min_quantity: Number
+    max_quantity: Number
+    min_amount: Number
+    max_amount: Number
+    collar: Number
+    band: Number
+    static_band: Number
+    reference_price: Number
+    cancel_beyond_band: bool
+    #: The length of a volatility auction, in the book's time.
+    auction_time: int
+    #: When each phase begins every day, in nanoseconds since midnight, UTC.
+    pre_open_at: int
+    opening_auction_at: int
+    continuous_at: int
+    closing_auction_at: int
+    closed_at: int
+
+
+def word_for(member: IntEnum) -> str:
+    """How a caller writes a choice, such as ``cancel-newest``."""
+    return member.name.lower().replace("_", "-")
+
+
+def _choices(members: Iterable[IntEnum]) -> dict[Any, int]:
+    return {key: int(member) for member in members for key in (word_for(member), int(member))}
+
+
+#: The engine's numbers, by their words and by the protocol's numbers.
+SIDES: Final = _choices(Side)
+SELF_TRADES: Final = _choices(SelfTrade)
+PEGS: Final = _choices(each for each in Peg if each < FLOATING)
+PHASES: Final = _choices(each for each in Phase if each != Phase.DELISTED)
+#: The protocol has another number for DAY, because 0 is the default of a message.
+TIMES_IN_FORCE: Final = _choices(filter(None, TimeInForce)) | dict.fromkeys(("day", DAY), int(TimeInForce.DAY))
+
+
+def parse_choice(field: str, value: object, choices: Mapping[Any, int]) -> int:
+    """The engine's number for one of the choices."""
+    key = value.lower().replace("_", "-") if isinstance(value, str) else value
+    if not isinstance(key, (str, int, Integral)) or key not in choices:
+        words = ", ".join(repr(each) for each in choices if isinstance(each, str))
+        raise ValueError(f"{field}: {shown(value)} is not one of {words}")
+    return choices[key]
+
+
+def parse_whole(field: str, value: object, lowest: int = 0, highest: int = MAX_INT64) -> int:
+    """An integer of Python or NumPy within these bounds."""
+    if not isinstance(value, (int, Integral)):
+        raise TypeError(f"{field}: {shown(value)} is {type(value).__name__}, not a whole number")
+    if not lowest <= int(value) <= highest:
+        raise ValueError(f"{field}: {shown(value)} is not from {lowest} to {highest}")
+    return int(value)
+
+
+def parse_flag(field: str, value: object) -> bool:
+    """A text is refused, because "False" would be true."""
+    if value not in (True, False, None):
+        raise TypeError(f"{field}: {shown(value)} is not True or False")
+    return bool(value)
+
+
+def parse_client_id(field: str, value: object) -> int:
+    """The number under which the engine keeps a client order id."""
+    if not isinstance(value, str):
+        return parse_whole(field, value, lowest=1)
+    if not (number := number_of(value)):
+        raise ValueError(f"{field}: {shown(value)} is not 1 to {MAX_TEXT_ID} ASCII characters without a space")
+    return number
+
+
+def parse_time(field: str, value: object) -> int:
+    """A whole number, or the nanoseconds since the epoch of a datetime with a time zone."""
+    if isinstance(value, datetime):
+        from matchengine.venue.client.arguments import time_ns  # noqa: PLC0415 - it loads the protocol's messages
+
+        value = time_ns(field, value)
+    return parse_whole(field, value)
+
+
+def check_keywords(given: Iterable[str], known: Mapping[str, object]) -> None:
+    """Raise TypeError for an unknown keyword."""
+    for name in given:
+        if name not in known:
+            raise TypeError(f"{name}: there is no such keyword; the further ones are {', '.join(known)}")

@@ -1,0 +1,86 @@
+"""Turns the engine's answers into orders and trades.  ``fast_answers.pyx`` has equal results."""
+
+from __future__ import annotations
+
+from typing import Final, cast
+
+from matchengine.book.arguments import word_for
+from matchengine.book.records import Order, Status, Trade
+from matchengine.book.scales import Scale
+from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.codec import ReportRecord, unpack_answer
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.queries import OpenOrder
+from matchengine.exchange.types import ExecType, OrdStatus, Reason
+from matchengine.venue.client.order_constants import BUY, SELL
+
+#: By the engine's numbers.
+NAMED_SIDES: Final = (None, BUY, SELL)
+STATUSES: Final = {int(each): cast("Status", word_for(each)) for each in OrdStatus}
+REASON_NAMES: Final = {int(each): each.name if each else None for each in Reason}
+
+
+class Decoder:
+    """Knows what the numbers of one engine mean to the caller."""
+
+    def __init__(self, engine: MatchingEngine, prices: Scale, quantities: Scale, last_unnamed: int) -> None:
+        self._engine = engine
+        self.prices = prices.values
+        self.quantities = quantities.values
+        #: The engine needs a client id for each order.  Those without one get the numbers after FIRST_TEXT, up to this.
+        self.last_unnamed = last_unnamed
+
+    def client_id(self, account: int, number: int) -> int | str | None:
+        """The id that the caller has given an order, if any."""
+        return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
+
+    def open_order(self, order: OpenOrder) -> Order:
+        """An order as a query finds it."""
+        return Order(
+            order_id=order.order_id,
+            side=NAMED_SIDES[order.side],
+            price=self.prices[order.price] if order.price else None,
+            filled=self.quantities[order.cum_qty],
+            remaining=self.quantities[order.leaves_qty],
+            status="partially-filled" if order.cum_qty else "new",
+            reason=None,
+            account=order.account,
+            cl_ord_id=self.client_id(order.account, order.cl_ord_id),
+            stop_price=self.prices[order.stop_price] if order.stop_price else None,
+        )
+
+
+def read_order(decoder: Decoder, answer: bytes, time: int) -> Order:
+    """The last state of the order that the first report is about, with all trades of the answer."""
+    reports = list(unpack_answer(answer))
+    own = next(each for each in reversed(reports) if each.order_id == reports[0].order_id)
+    fills = [each for each in reports if each.exec_type == ExecType.TRADE]
+    pairs = zip(fills[0::2], fills[1::2], strict=True)
+    return Order(
+        order_id=own.order_id,
+        side=NAMED_SIDES[own.side],
+        price=decoder.prices[own.price] if own.price else None,
+        filled=decoder.quantities[own.cum_qty],
+        remaining=decoder.quantities[own.leaves_qty],
+        status="rejected" if own.exec_type == ExecType.CANCEL_REJECTED else STATUSES[own.ord_status],
+        reason=REASON_NAMES[own.reason],
+        account=own.account,
+        cl_ord_id=decoder.client_id(own.account, own.cl_ord_id),
+        trades=tuple(_trade(decoder, taker, maker, time) for taker, maker in pairs),
+    )
+
+
+def _trade(decoder: Decoder, taker: ReportRecord, maker: ReportRecord, time: int) -> Trade:
+    return Trade(
+        trade_id=taker.trade_id,
+        time=time,
+        price=decoder.prices[taker.last_px],
+        quantity=decoder.quantities[taker.last_qty],
+        taker_side=None if taker.reason == Reason.AUCTION else NAMED_SIDES[taker.side],
+        taker_order_id=taker.order_id,
+        maker_order_id=maker.order_id,
+        taker_account=taker.account,
+        maker_account=maker.account,
+        taker_cl_ord_id=decoder.client_id(taker.account, taker.cl_ord_id),
+        maker_cl_ord_id=decoder.client_id(maker.account, maker.cl_ord_id),
+    )

@@ -1,0 +1,136 @@
+"""A caller's numbers as whole ticks or lots, and back as exact decimals.
+
+Rules of this file.  Nothing is rounded but the error of binary floats.  No result depends on the decimal context.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal, InvalidOperation
+from fractions import Fraction
+from functools import lru_cache
+from numbers import Integral, Real
+from typing import Any, Final, SupportsFloat, TypeAlias, TypeVar
+
+from matchengine.exchange.decimals import MAX_TEXT, format_rare_units
+from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.exchange.types import MAX_INT64
+
+#: An ``int``, ``str``, ``Decimal`` or ``float``, or a scalar of NumPy.
+Number: TypeAlias = str | SupportsFloat
+
+#: The part of a step by which a float may miss it.  Sums and differences of prices collect errors far below that.
+_FLOAT_SLACK: Final = 1e-6
+#: A float whose own precision is coarser than this part of a step counts as the decimal that it prints as.
+_MAX_FLOAT_SLACK: Final = 0.01
+#: Prices and quantities come again and again.  This many take about 1.5 MB, which all books with that step share.
+_REMEMBERED: Final = 4096
+
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
+
+
+class _Table(dict[_Key, _Value]):
+    """Remembers the results of a function.  A lookup takes less than half as long as a call of ``lru_cache``."""
+
+    def __init__(self, compute: Callable[[_Key], _Value]) -> None:
+        self._compute = compute
+
+    def __missing__(self, key: _Key) -> _Value:
+        if len(self) >= _REMEMBERED:
+            self.clear()
+        self[key] = value = self._compute(key)
+        return value
+
+
+class Scale:
+    """The multiples of a step, which is ``units`` of 10^-``decimals``; ``name`` is for errors."""
+
+    def __init__(self, name: str, units: int, decimals: int) -> None:
+        self.name = name
+        self.units = units
+        self.decimals = decimals
+        self.float_step: float = units / 10**decimals
+        #: By type and value, because True equals 1.  Its errors do not name the field; those of :meth:`count` do.
+        self.counts: dict[tuple[type, Any], int] = _Table(lambda key: self._count(name, key[1], 1, MAX_INT64))
+        self.values: dict[int, Decimal] = _Table(self._decimal)
+
+    def _decimal(self, count: int) -> Decimal:
+        return Decimal(format_rare_units(count * self.units, self.decimals))
+
+    def count(self, field: str, value: Number, lowest: int = 1, highest: int = MAX_INT64) -> int:
+        """The number of steps in a value; raises TypeError or ValueError with the field, the value and the rule."""
+        with suppress(TypeError, ValueError):
+            if (count := self.counts[type(value), value]) <= highest:
+                return count
+        return self._count(field, value, lowest, highest)
+
+    def _count(self, field: str, value: Number, lowest: int, highest: int) -> int:
+        steps = self.steps_in(field, value)
+        if not lowest <= steps <= highest:
+            raise ValueError(f"{field}: {shown(value)} is not from {self.values[lowest]:f} to {self.values[highest]:f}")
+        if steps.denominator != 1:
+            raise ValueError(f"{field}: {shown(value)} is not a multiple of the {self.name} {self.values[1]:f}")
+        return steps.numerator
+
+    def steps_in(self, field: str, value: Number) -> Fraction | int:
+        """As :meth:`count`, for any finite number."""
+        if epsilon := _epsilon_of(value):
+            steps = float(value) / self.float_step
+            if abs(steps) <= MAX_INT64 and is_near(steps, round(steps), epsilon):
+                return round(steps)
+        numerator, denominator = _exact(field, value).as_integer_ratio()
+        return Fraction(numerator * 10**self.decimals, denominator * self.units)
+
+
+shared_scale: Final = lru_cache(maxsize=32)(Scale)
+
+
+def parse_scale(name: str, step: Number) -> Scale:
+    """The scale of a tick or a lot."""
+    exact = _exact(name, step)
+    decimals = max(0, -int(exact.as_tuple().exponent))
+    units = int(Fraction(exact) * 10**decimals)
+    if decimals > MAX_DECIMALS or not 0 < units <= MAX_INT64:
+        raise ValueError(f"{name}: {shown(step)} is not above 0, with at most {MAX_DECIMALS} digits and decimals")
+    return shared_scale(name, units, decimals)
+
+
+def is_near(steps: Any, whole: Any, epsilon: float) -> Any:
+    """Whether a number of steps misses a whole one only by the error of a float.  It also takes NumPy's arrays."""
+    slack = _FLOAT_SLACK + 2 * epsilon * abs(steps)
+    return (abs(steps - whole) <= slack) & (slack <= _MAX_FLOAT_SLACK)
+
+
+def shown(value: object) -> str:
+    """A value for an error, shortened."""
+    text = repr(str(value)) if isinstance(value, str) else str(Decimal(value) if type(value) is int else value)
+    return text if len(text) <= MAX_TEXT else f"{text[:MAX_TEXT]}..."
+
+
+def _epsilon_of(value: object) -> float:
+    """The relative precision of a float, as far as Python's own floats have it; 0 for any other value."""
+    if isinstance(value, float):
+        return sys.float_info.epsilon
+    numpy = sys.modules.get("numpy")
+    if numpy is not None and isinstance(value, numpy.floating):
+        return max(float(numpy.finfo(value.dtype).eps), sys.float_info.epsilon)
+    return 0
+
+
+def _exact(field: str, value: object) -> Decimal:
+    if isinstance(value, bool) or not isinstance(value, str | Decimal | Real):
+        raise TypeError(f"{field}: {shown(value)} is {type(value).__name__}, not a number")
+    try:
+        exact = Decimal(int(value) if isinstance(value, Integral) else str(value))
+    except InvalidOperation:
+        exact = Decimal("NaN")
+    if not exact.is_finite():
+        raise ValueError(f"{field}: {shown(value)} is not a finite decimal number, such as 99.95")
+    # Otherwise "1e999999999" would take hours.
+    _, digits, exponent = exact.as_tuple()
+    if max(len(digits), abs(int(exponent))) > MAX_TEXT:
+        raise ValueError(f"{field}: {shown(value)} has more than {MAX_TEXT} digits")
+    return exact
