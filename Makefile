@@ -40,7 +40,6 @@ GENERATED := build/proto
 # The node on HashiCorp Raft and its tools: one Go module, built into one directory.
 ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
-EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
 # The tests start hundreds of interpreters, which need cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
@@ -173,8 +172,8 @@ reference: $(COMPILED)
 
 # Use these versions of the plugins: later ones generate code for a gRPC that the oldest peers do not have.
 proto-go: $(STAMP)
-	$(PROTOC) --go_out=$(ENGINE_MODULE) --go_opt=module=matchengine/engines/hashicorp,$(EXAMPLE_GO) \
-		--go-grpc_out=$(ENGINE_MODULE) --go-grpc_opt=module=matchengine/engines/hashicorp,$(EXAMPLE_GO) \
+	$(PROTOC) --go_out=$(ENGINE_MODULE) --go_opt=module=matchengine/engines/hashicorp \
+		--go-grpc_out=$(ENGINE_MODULE) --go-grpc_opt=module=matchengine/engines/hashicorp \
 		proto/matchengine/wire/example.proto
 
 engine:

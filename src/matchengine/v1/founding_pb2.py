@@ -24,13 +24,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dmatchengine/v1/founding.proto\x12\x0ematchengine.v1\"\x10\n\x0eWaitingRequest\"\x1f\n\x0fWaitingResponse\x12\x0c\n\x04join\x18\x01 \x03(\t\"\x0e\n\x0c\x46oundRequest\"\x0f\n\rFoundResponse2\xa0\x01\n\x08\x46ounding\x12L\n\x07Waiting\x12\x1e.matchengine.v1.WaitingRequest\x1a\x1f.matchengine.v1.WaitingResponse\"\x00\x12\x46\n\x05\x46ound\x12\x1c.matchengine.v1.FoundRequest\x1a\x1d.matchengine.v1.FoundResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dmatchengine/v1/founding.proto\x12\x0ematchengine.v1\"\x10\n\x0eWaitingRequest\"\x1f\n\x0fWaitingResponse\x12\x0c\n\x04join\x18\x01 \x03(\t\"\x0e\n\x0c\x46oundRequest\"\x0f\n\rFoundResponse2\xa0\x01\n\x08\x46ounding\x12L\n\x07Waiting\x12\x1e.matchengine.v1.WaitingRequest\x1a\x1f.matchengine.v1.WaitingResponse\"\x00\x12\x46\n\x05\x46ound\x12\x1c.matchengine.v1.FoundRequest\x1a\x1d.matchengine.v1.FoundResponse\"\x00\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'matchengine.v1.founding_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\034matchengine/v1;matchenginev1'
   _globals['_WAITINGREQUEST']._serialized_start=49
   _globals['_WAITINGREQUEST']._serialized_end=65
   _globals['_WAITINGRESPONSE']._serialized_start=67

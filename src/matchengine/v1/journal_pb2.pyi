@@ -229,6 +229,28 @@ class CandlePage(_message.Message):
     has_loss: bool
     def __init__(self, candles: _Optional[_Iterable[_Union[Candle, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
 
+class DropCopyRequest(_message.Message):
+    __slots__ = ("after", "until")
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    after: int
+    until: int
+    def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
+
+class DropCopyResponse(_message.Message):
+    __slots__ = ("reports", "index", "more", "gap_until", "complete_since")
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    GAP_UNTIL_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    reports: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Report]
+    index: int
+    more: bool
+    gap_until: int
+    complete_since: int
+    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., index: _Optional[int] = ..., more: _Optional[bool] = ..., gap_until: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...
+
 class BatchesRequest(_message.Message):
     __slots__ = ("after", "until", "commands", "reports", "updates")
     AFTER_FIELD_NUMBER: _ClassVar[int]

@@ -65,6 +65,11 @@ class JournalStub:
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.CandleQuery.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_journal__pb2.CandlePage.FromString,
                 _registered_method=True)
+        self.DropCopy = channel.unary_stream(
+                '/matchengine.v1.Journal/DropCopy',
+                request_serializer=matchengine_dot_v1_dot_journal__pb2.DropCopyRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_journal__pb2.DropCopyResponse.FromString,
+                _registered_method=True)
         self.Batches = channel.unary_stream(
                 '/matchengine.v1.Journal/Batches',
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.BatchesRequest.SerializeToString,
@@ -135,8 +140,16 @@ class JournalServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def DropCopy(self, request, context):
+        """The reports of all accounts, including rejections, in the order of the log. For administrators.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Batches(self, request, context):
-        """Everything, in the order of the log: for drop copies, exports and audits, and for nodes that lack a range.
+        """Everything as packed records, in the order of the log: for fast drop copies, exports and audits, and for nodes that
+        lack a range.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -198,6 +211,11 @@ def add_JournalServicer_to_server(servicer, server):
                     servicer.Candles,
                     request_deserializer=matchengine_dot_v1_dot_journal__pb2.CandleQuery.FromString,
                     response_serializer=matchengine_dot_v1_dot_journal__pb2.CandlePage.SerializeToString,
+            ),
+            'DropCopy': grpc.unary_stream_rpc_method_handler(
+                    servicer.DropCopy,
+                    request_deserializer=matchengine_dot_v1_dot_journal__pb2.DropCopyRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_journal__pb2.DropCopyResponse.SerializeToString,
             ),
             'Batches': grpc.unary_stream_rpc_method_handler(
                     servicer.Batches,
@@ -366,6 +384,33 @@ class Journal:
             '/matchengine.v1.Journal/Candles',
             matchengine_dot_v1_dot_journal__pb2.CandleQuery.SerializeToString,
             matchengine_dot_v1_dot_journal__pb2.CandlePage.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DropCopy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/matchengine.v1.Journal/DropCopy',
+            matchengine_dot_v1_dot_journal__pb2.DropCopyRequest.SerializeToString,
+            matchengine_dot_v1_dot_journal__pb2.DropCopyResponse.FromString,
             options,
             channel_credentials,
             insecure,

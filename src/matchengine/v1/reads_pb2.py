@@ -24,13 +24,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1amatchengine/v1/reads.proto\x12\x0ematchengine.v1\"K\n\x0cReadsRequest\x12\'\n\x05reads\x18\x01 \x03(\x0b\x32\x18.matchengine.v1.ReadCall\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"K\n\x08ReadCall\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\"O\n\rReadsResponse\x12+\n\x07results\x18\x01 \x03(\x0b\x32\x1a.matchengine.v1.ReadResult\x12\x11\n\tis_leader\x18\x02 \x01(\x08\"\xb6\x01\n\nReadResult\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x10\n\x08response\x18\x02 \x01(\x0c\x12\x0c\n\x04\x63ode\x18\x03 \x01(\r\x12\x0f\n\x07\x64\x65tails\x18\x04 \x01(\t\x12:\n\x08metadata\x18\x05 \x03(\x0b\x32(.matchengine.v1.ReadResult.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32T\n\x05Reads\x12K\n\x06Stream\x12\x1c.matchengine.v1.ReadsRequest\x1a\x1d.matchengine.v1.ReadsResponse\"\x00(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1amatchengine/v1/reads.proto\x12\x0ematchengine.v1\"K\n\x0cReadsRequest\x12\'\n\x05reads\x18\x01 \x03(\x0b\x32\x18.matchengine.v1.ReadCall\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"K\n\x08ReadCall\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\"O\n\rReadsResponse\x12+\n\x07results\x18\x01 \x03(\x0b\x32\x1a.matchengine.v1.ReadResult\x12\x11\n\tis_leader\x18\x02 \x01(\x08\"\xb6\x01\n\nReadResult\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x10\n\x08response\x18\x02 \x01(\x0c\x12\x0c\n\x04\x63ode\x18\x03 \x01(\r\x12\x0f\n\x07\x64\x65tails\x18\x04 \x01(\t\x12:\n\x08metadata\x18\x05 \x03(\x0b\x32(.matchengine.v1.ReadResult.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32T\n\x05Reads\x12K\n\x06Stream\x12\x1c.matchengine.v1.ReadsRequest\x1a\x1d.matchengine.v1.ReadsResponse\"\x00(\x01\x30\x01\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'matchengine.v1.reads_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\034matchengine/v1;matchenginev1'
   _globals['_READRESULT_METADATAENTRY']._loaded_options = None
   _globals['_READRESULT_METADATAENTRY']._serialized_options = b'8\001'
   _globals['_READSREQUEST']._serialized_start=46

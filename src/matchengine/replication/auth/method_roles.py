@@ -57,7 +57,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _VIEWER: "Trades Candles Status",
         _to_query: "Reports Orders",
         _to_reconcile: "Movements",
-        _ADMIN: "Batches Checkpoints Checkpoint AcceptLoss",
+        _ADMIN: "DropCopy Batches Checkpoints Checkpoint AcceptLoss",
     },
     "matchengine.v1.OrderEntry": {
         _TRADER: "Submit",

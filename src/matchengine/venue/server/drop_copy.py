@@ -3,29 +3,69 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
-from matchengine.exchange.full_reports import SIZE_AT
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.util.answers import CHUNK_BYTES, pieces
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal.cursors import Batches, batches_after
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.server.balances import wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
-from matchengine.venue.server.subscribers import LOG, Subscribers
+from matchengine.venue.server.subscribers import LOG, UPDATES_PER_SLICE, Subscribers
+from matchengine.venue.typed_records import add_reports, full_row, instrument_in
 
 if TYPE_CHECKING:
+    from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.venue.journal.records import ExecutedBatch
 
 _UPDATES_BYTES: Final = CHUNK_BYTES // BOOK_UPDATE.size * BOOK_UPDATE.size
+#: The node applies nothing while it translates reports, so it translates only this many bytes at a time.
+_TRANSLATED_BYTES: Final = UPDATES_PER_SLICE * MIN_FULL_BYTES
+
+M = TypeVar("M", pb.BatchesResponse, pb.DropCopyResponse)
+StreamRequest: TypeAlias = pb.BatchesRequest | pb.DropCopyRequest
 
 
 async def send_batches(
     subscribers: Subscribers, request: pb.BatchesRequest, send: Callable[[pb.BatchesResponse], Awaitable[None]]
 ) -> None:
-    """Send the entries behind ``request.after``, until the request's end or a gap."""
-    node, engine, share = subscribers.node, subscribers.engine, subscribers.share
-    after, named, named_assets, has_begun = request.after, 0, 0, False
+    """Send the requested entries as packed records."""
+    engine = subscribers.engine
+    named_instruments = 0
+    named_assets = 0
+
+    def responses_for(after: int, found: Batches) -> Iterator[pb.BatchesResponse]:
+        nonlocal named_instruments, named_assets
+        instruments = [wire_instrument(engine, each) for each in engine.instruments[named_instruments:]]
+        assets = [wire_asset(each) for each in engine.assets[named_assets:]]
+        named_instruments += len(instruments)
+        named_assets += len(assets)
+        return batch_responses(found, request, pb.BatchesResponse(index=after, instruments=instruments, assets=assets))
+
+    await _send_entries(subscribers, request, responses_for, send)
+
+
+async def send_reports(
+    subscribers: Subscribers, request: pb.DropCopyRequest, send: Callable[[pb.DropCopyResponse], Awaitable[None]]
+) -> None:
+    """Send the reports of the requested entries as messages."""
+    await _send_entries(subscribers, request, partial(_report_responses, subscribers.engine), send)
+
+
+async def _send_entries(
+    subscribers: Subscribers,
+    request: StreamRequest,
+    responses_for: Callable[[int, Batches], Iterator[M]],
+    send: Callable[[M], Awaitable[None]],
+) -> None:
+    """Send the entries after ``request.after``, until the request's end or a gap."""
+    node = subscribers.node
+    share = subscribers.share
+    after = request.after
+    has_begun = False
     end = request.until if request.HasField("until") else None
     while end is None or after < end:
         # The first response comes at once, so that the client knows that this node serves it.
@@ -33,11 +73,7 @@ async def send_batches(
             await subscribers.updates(LOG, after)
         until = node.applied if end is None else min(node.applied, end)
         found = await subscribers.read(share, batches_after, after, until, subscribers.read_bytes)
-        instruments = [wire_instrument(engine, each) for each in engine.instruments[named:]]
-        assets = [wire_asset(each) for each in engine.assets[named_assets:]]
-        responses = batch_responses(
-            found, request, pb.BatchesResponse(index=after, instruments=instruments, assets=assets)
-        )
+        responses = responses_for(after, found)
         while True:
             with share.working():
                 response = next(responses, None)
@@ -46,8 +82,32 @@ async def send_batches(
             await subscribers.send(share, send, response)
         if found.complete_since:
             return
-        after, has_begun = found.until, True
-        named, named_assets = named + len(instruments), named_assets + len(assets)
+        after = found.until
+        has_begun = True
+
+
+def _report_responses(engine: MatchingEngine, after: int, found: Batches) -> Iterator[pb.DropCopyResponse]:
+    """The reports that were found after a log index.  Only the last response advances the index."""
+    if found.complete_since:
+        # The index stays, so that a client that overlooks the gap does not skip it when it reconnects.
+        yield pb.DropCopyResponse(index=after, gap_until=found.until, complete_since=found.complete_since)
+        return
+    assets = dict(enumerate(engine.assets, start=1))
+    chunks = (chunk for batch in found.batches for chunk in batch.reports)
+    parts = (part for chunk in chunks for part in _whole_reports(chunk, _TRANSLATED_BYTES))
+    response = pb.DropCopyResponse(index=after)
+    size_bytes = 0
+    for records in parts:
+        if size_bytes + len(records) > _TRANSLATED_BYTES:
+            response.more = True
+            yield response
+            response = pb.DropCopyResponse(index=after)
+            size_bytes = 0
+        rows = (full_row(each, instrument_in(each, engine.instrument), assets) for each in loops.unpacked(records))
+        add_reports(response.reports, rows)
+        size_bytes += len(records)
+    response.index = found.until
+    yield response
 
 
 def batch_responses(
@@ -80,7 +140,8 @@ def _parts(batch: ExecutedBatch, request: pb.BatchesRequest) -> Iterator[dict[st
         }
     if request.updates and batch.marks:
         part["marks"] = batch.marks
-    reports = (piece for chunk in batch.reports for piece in _whole_reports(chunk)) if request.reports else ()
+    chunks = batch.reports if request.reports else ()
+    reports = (piece for chunk in chunks for piece in _whole_reports(chunk, CHUNK_BYTES))
     updates = pieces(batch.updates, _UPDATES_BYTES) if request.updates and batch.updates else ()
     for field, records in (("reports", reports), ("updates", updates)):
         for piece in records:
@@ -92,12 +153,12 @@ def _parts(batch: ExecutedBatch, request: pb.BatchesRequest) -> Iterator[dict[st
         yield part
 
 
-def _whole_reports(records: bytes) -> Iterator[bytes]:
-    """Full reports in pieces of at most CHUNK_BYTES."""
+def _whole_reports(records: bytes, max_bytes: int) -> Iterator[bytes]:
+    """Full reports in pieces of at most ``max_bytes``."""
     start = at = 0
-    while len(records) - start > CHUNK_BYTES:
+    while len(records) - start > max_bytes:
         end = at + (records[at + SIZE_AT] | records[at + SIZE_AT + 1] << 8)
-        if end - start > CHUNK_BYTES:
+        if end - start > max_bytes:
             yield records[start:at]
             start = at
         at = end

@@ -13,7 +13,7 @@ from matchengine.replication.server.errors import streaming, unary
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.server.accounts import require_account
-from matchengine.venue.server.drop_copy import send_batches
+from matchengine.venue.server.drop_copy import StreamRequest, send_batches, send_reports
 from matchengine.venue.server.journal_upkeep import JournalUpkeep
 
 if TYPE_CHECKING:
@@ -83,11 +83,24 @@ class JournalService(JournalUpkeep):
     @streaming
     async def Batches(self, request: pb.BatchesRequest, send: Callable[[pb.BatchesResponse], Awaitable[None]]) -> None:
         """Everything, in the order of the log."""
+        await self._prepare_stream(request)
+        with self._subscribers.counted():
+            await send_batches(self._subscribers, request, send)
+
+    @streaming
+    async def DropCopy(
+        self, request: pb.DropCopyRequest, send: Callable[[pb.DropCopyResponse], Awaitable[None]]
+    ) -> None:
+        """The reports of all accounts as messages, in the order of the log."""
+        await self._prepare_stream(request)
+        with self._subscribers.counted():
+            await send_reports(self._subscribers, request, send)
+
+    async def _prepare_stream(self, request: StreamRequest) -> None:
+        """Check the requested range, and catch up with the leader if the range needs that."""
         has_end = request.HasField("until")
         if has_end and request.until < request.after:
             raise InvalidArgumentError(f"until: {request.until} is below after, {request.after}")
         # What has been applied is final, so a node can copy it from another one while nobody leads.
         if not has_end or request.until > self._node.applied:
             await self._node.read_index()
-        with self._subscribers.counted():
-            await send_batches(self._subscribers, request, send)
