@@ -34,6 +34,13 @@ class UnknownOutcomeError(MatchEngineError):
     """The command may or may not take effect; with a session, retry the same sequence."""
 
 
+class NotSentError(UnknownOutcomeError):
+    """The call timed out before its command left the client, so this call has no effect.
+
+    It derives from UnknownOutcomeError so that one handler catches every timeout.
+    """
+
+
 class RefusedError(MatchEngineError):
     """The request was refused before anything was executed; the message says why."""
 
@@ -110,15 +117,18 @@ class NoLeaderError(MatchEngineError):
 class SessionExpiredError(MatchEngineError):
     """The cluster no longer knows the session.
 
-    Unacknowledged commands may or may not have taken effect: open a new client and read the state.
+    Unacknowledged commands may or may not have taken effect.  An ``ExchangeClient`` continues in a new session.
     """
 
 
 class SessionClosedError(SessionExpiredError):
     """The cluster or an operator closed the session; the message says why.
 
-    Unacknowledged commands may or may not have taken effect: open a new client and read the state.
+    Unacknowledged commands may or may not have taken effect.  An ``ExchangeClient`` continues in a new session, unless
+    ``is_by_operator`` is true.
     """
+
+    is_by_operator = False
 
 
 class SessionRefusedError(MatchEngineError):

@@ -319,9 +319,11 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     futures_transfer = _blocking(exchange.ExchangeClient.futures_transfer)
 
     @contextmanager
-    def cancel_on_disconnect(self, seconds: float) -> Iterator[None]:
+    def cancel_on_disconnect(
+        self, seconds: float, *, account: int | None = None, on_lapse: Callable[[], object] | None = None
+    ) -> Iterator[None]:
         """See :meth:`matchengine.ExchangeClient.cancel_on_disconnect`."""
-        guard = self._client.cancel_on_disconnect(seconds)
+        guard = self._client.cancel_on_disconnect(seconds, account=account, on_lapse=on_lapse)
         self.run(guard.__aenter__())
         with ExitStack() as stack:
             stack.push(lambda *error: self._clean_up(guard.__aexit__(*error)))

@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Annotated, Final, Literal, TypeAlias
+from typing import Annotated, Any, Final, Literal, TypeAlias
 
 from cyclopts import Parameter
 
@@ -510,10 +510,10 @@ class OrderClient(ExchangeClient):
         self._tls = tls
         self._sent = pb.Command()
 
-    async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+    async def send(self, commands: Sequence[pb.Command], **options: Any) -> list[pb.Report]:
         """See :meth:`ExchangeClient.send`."""
         (self._sent,) = commands
-        return await super().send(commands)
+        return await super().send(commands, **options)
 
     async def choices_to_keep(self, found: pb.OrderResponse) -> tuple[bool | None, pb.SelfTrade | None]:
         """The arguments ``post_only`` and ``self_trade`` with which an amendment leaves those of an order alone."""

@@ -184,13 +184,13 @@ COMMANDS = {
     ],
 )
 async def test_a_damaged_response_is_an_unknown_outcome_and_a_repetition_learns_it(market, damage, routes, caplog):
-    rows_in = request_batches._rows_in
+    rows_in = request_batches.rows_in
     async with market.gateway() as gateway:
         for route in routes:
             await market.sign("POST order", **RESTING | {"quantity": 2})(gateway)
             request = market.sign(route, **COMMANDS[route])
             caplog.clear()
-            with patch.object(request_batches, "_rows_in", lambda response: damage(rows_in(response))):
+            with patch.object(request_batches, "rows_in", lambda response, **how: damage(rows_in(response, **how))):
                 response = await request(gateway)
             assert (response["status"], response["code"]) == (503, -1007), route
             assert logging.ERROR in [record.levelno for record in caplog.records], route

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from matchengine import sync
-from matchengine.errors import RefusedError, SessionExpiredError, StoppedError, UnknownOutcomeError
+from matchengine.errors import NotSentError, RefusedError, SessionExpiredError, StoppedError, UnknownOutcomeError
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
@@ -27,9 +27,8 @@ class ScriptedSession:
     def require_open(self):
         pass
 
-    async def submit(self, command, heard, *, keeps):
-        assert not keeps
-        self.batches.append(ScriptedBatch(command, heard))
+    async def submit_when_ready(self, prepare):
+        self.batches.append(ScriptedBatch(*prepare()))
         return self.batches[-1].answer
 
 
@@ -244,6 +243,8 @@ async def test_the_time_allowed_is_that_of_each_caller_and_starts_again_with_its
     await loop.passes(6)
     assert [task.done() for task in tasks] == [False, True, True, True]
     await loop.passes(3)
+    with pytest.raises(NotSentError, match="no answer within 10 s; the command was not sent"):
+        await tasks.pop()
     for task in tasks:
         with pytest.raises(UnknownOutcomeError, match="no answer within 10 s; the command may still take effect"):
             await task
@@ -265,7 +266,7 @@ async def test_the_end_of_the_session_reaches_all_callers(client, session, loop)
     async def refuse(*_, **__):
         raise StoppedError("closed")
 
-    session.submit = refuse
+    session.submit_when_ready = refuse
     session.batches[0].report(0, 1, more=True)
     for batch in session.batches:
         batch.answer.set_exception(StoppedError("closed"))

@@ -218,9 +218,13 @@ class Channels:
         """For a connection to a node without gRPC; None without a certificate."""
         return None if self._tls is None else client_context(self._tls)
 
+    def identity(self) -> str:
+        """The identity in the client's certificate, or ``""``."""
+        return "" if self._tls is None else str(self._tls.current.identity)
+
     def client_name(self, given: str) -> str:
         """The name under which nodes know a session, from the name that this client gives."""
-        return session_name("" if self._tls is None else str(self._tls.current.identity), given)
+        return session_name(self.identity(), given)
 
     def expired(self) -> CertificateExpiry | None:
         """The client's certificate or its authority, if that has expired."""

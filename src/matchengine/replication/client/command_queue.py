@@ -171,7 +171,10 @@ _ENDINGS: Final[dict[SessionStatus, tuple[type[MatchEngineError], str]]] = {
 def _refusal(sequence: int, status: int) -> MatchEngineError | MovedError:
     if status in _ENDINGS:
         kind, text = _ENDINGS[SessionStatus(status)]
-        return kind(text)
+        error = kind(text)
+        if isinstance(error, SessionClosedError):
+            error.is_by_operator = status == SessionStatus.ENDED_BY_OPERATOR
+        return error
     if status in (SessionStatus.SESSION_FULL, SessionStatus.SEQUENCE_GAP):
         # Full: the next attempt has newer acknowledgements.  Gap: the command followed a refused one.
         return MovedError()

@@ -273,6 +273,17 @@ class SessionCalls(Calls):
                 "the session was not closed within %(timeout)g s; it will expire", {"timeout": self.timeout_s}
             )
 
+    def close_earlier_sessions(self, leader: str, session_id: int) -> None:
+        """Begin to close all sessions but this one, which would count against the limits until they expire."""
+
+        async def close(opening: asyncio.Task[Opened | CallFailure]) -> None:
+            if await self._close(leader, _session_of(opening)) and opening in self._openings:
+                self._openings.remove(opening)
+
+        for opening in self._openings:
+            if _session_of(opening) not in (0, session_id):
+                self.spawn(close(opening))
+
     async def _close(self, address: str, session_id: int) -> bool:
         """Whether the node has given a final answer."""
         call = SessionsStub(self.channels.get(address)).Close(pb.CloseSessionRequest(session_id=session_id))

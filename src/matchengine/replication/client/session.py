@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from types import TracebackType
@@ -20,7 +21,9 @@ import grpc
 from matchengine.errors import (
     MatchEngineError,
     NoLeaderError,
+    NotSentError,
     RefusedError,
+    SessionClosedError,
     SessionExpiredError,
     SessionRefusedError,
     StoppedError,
@@ -39,6 +42,8 @@ from matchengine.replication.transport.bundles import BundledStream, BundleError
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.v1 import machine_pb2 as pb
 
+logger = logging.getLogger(__name__)
+
 C = TypeVar("C")
 A = TypeVar("A")
 T = TypeVar("T")
@@ -48,6 +53,8 @@ A_co = TypeVar("A_co", covariant=True)
 
 #: Opens the stream of a session to the node at an address.
 NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
+#: A command, and the function that gets each of its responses.
+Prepared: TypeAlias = tuple[C, Callable[[Any], None]]
 
 TIMEOUT_S: Final = 10.0
 #: As many requests as a node reads ahead on a stream.  With half as many, large batches leave it idle at times.
@@ -138,6 +145,8 @@ class ClientSession(Generic[C, A]):
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
         self.watch: Callable[[], None] | None = None
+        #: Whether the next command opens a new session after this one has ended.  No command moves to the new session.
+        self.is_self_renewing = False
         #: Why the last stream could not be opened, if that takes time.
         self.stream_failure = ""
         self.wire = wire
@@ -250,10 +259,28 @@ class ClientSession(Generic[C, A]):
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
         if isinstance(self._failure, SessionExpiredError) or was_renewal_refused:
             self.require_open()
-            self._failure = None
-            self._has_leader.clear()
-            self.driver.commands = CommandQueue()
-            self.driver.begin()
+            self._begin_anew()
+
+    def _begin_anew(self) -> None:
+        self._failure = None
+        self._has_leader.clear()
+        self.driver.commands = CommandQueue()
+        self.driver.begin()
+
+    def _renew_or_raise(self) -> None:
+        """If the session has ended, begin a new one where that is allowed, and otherwise raise the reason."""
+        if self._failure is None:
+            return
+        was_open = bool(self.streams)
+        if not (self.is_self_renewing and was_open and _allows_renewal(self._failure)):
+            raise self._failure
+        logger.warning("the session has ended, and a new one is opened: %(why)s", {"why": self._failure})
+        self._begin_anew()
+
+    async def _until_connected(self) -> None:
+        await self._has_leader.wait()
+        if self._failure is not None:
+            raise self._failure
 
     def forgo(self, reason: MatchEngineError) -> None:
         """Count as open without a session at the cluster; each command raises ``reason``."""
@@ -277,9 +304,31 @@ class ClientSession(Generic[C, A]):
         """
         self.require_open()
         await self._room.acquire()
-        if self._failure is not None:
+        try:
+            self._renew_or_raise()
+        except MatchEngineError:
             self._room.release()
-            raise self._failure
+            raise
+        return self._queue(command, heard, keeps=keeps)
+
+    async def submit_when_ready(self, prepare: Callable[[], Prepared[C] | None]) -> asyncio.Future[A] | None:
+        """Wait for room and for a leader, and only then ``prepare`` a command; the future gets its last response.
+
+        A queued command cannot be taken back, so ``prepare`` leaves out what was given up meanwhile, or returns None.
+        """
+        self.require_open()
+        await self._room.acquire()
+        prepared = None
+        try:
+            self._renew_or_raise()
+            await self._until_connected()
+            prepared = prepare()
+        finally:
+            if prepared is None:
+                self._room.release()
+        return None if prepared is None else self._queue(*prepared, keeps=False)
+
+    def _queue(self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool) -> asyncio.Future[A]:
         future: asyncio.Future[A] = asyncio.get_running_loop().create_future()
         self.driver.add(command, _Ticket(future, heard, keeps=keeps))
         return future
@@ -292,19 +341,18 @@ class ClientSession(Generic[C, A]):
         """
         self.require_open()
         async with self._whole_window():
-            if self._failure is not None:
-                raise self._failure
+            self._renew_or_raise()
             lone = LoneCommand(self.driver.commands)
             try:
                 return await self._until_answered(lone, call)
             except RefusedError:
                 raise
             except MatchEngineError as error:
-                self.driver.end(error)
+                self._end(error)
                 raise
             except BaseException:
                 if not lone.take_back():
-                    self.driver.end(lone.given_up())
+                    self._end(lone.given_up())
                 raise
 
     async def _until_answered(
@@ -313,9 +361,7 @@ class ClientSession(Generic[C, A]):
         call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]],
     ) -> R:
         while True:
-            await self._has_leader.wait()
-            if self._failure is not None:
-                raise self._failure
+            await self._until_connected()
             leader = self.leader
             lone.called()
             try:
@@ -346,6 +392,7 @@ class ClientSession(Generic[C, A]):
 
     def session_opened(self) -> None:
         """The session has its id.  :meth:`open` returns when there is a stream as well."""
+        self._calls.close_earlier_sessions(self.leader, self.session_id)
 
     def session_over(self, error: MatchEngineError, tickets: list[_Ticket[A]]) -> None:
         """The session has ended; these commands have no answer."""
@@ -424,6 +471,13 @@ class ClientSession(Generic[C, A]):
             finally:
                 for _ in range(taken):
                     self._room.release()
+
+
+def _allows_renewal(ending: MatchEngineError) -> bool:
+    """Whether an error has ended only the session, and not the client."""
+    if isinstance(ending, SessionClosedError):
+        return not ending.is_by_operator
+    return isinstance(ending, SessionExpiredError | SessionRefusedError | UnknownOutcomeError)
 
 
 class _Stream(Generic[C, A]):
@@ -552,15 +606,17 @@ class SessionClient(Generic[C, A]):
         """
         self.check(command)
         clock = asyncio.get_running_loop().time
+        future: asyncio.Future[A] | None = None
         try:
             async with asyncio.timeout(self.timeout_s) as limit:
 
                 def heard(_response: object) -> None:
                     limit.reschedule(clock() + self.timeout_s)
 
-                return await (await self.session.submit(command, heard))
+                future = await self.session.submit(command, heard)
+                return await future
         except TimeoutError:
-            raise self._no_answer() from None
+            raise self._no_answer(is_sent=future is not None) from None
 
     async def slices(self, command: C) -> AsyncIterator[A]:
         """Send one command and yield its response in slices as they arrive; a small response is a single slice.
@@ -581,12 +637,15 @@ class SessionClient(Generic[C, A]):
                     response = await queue.get()
             future.result()
         except TimeoutError:
-            raise self._no_answer() from None
+            raise self._no_answer(is_sent=future is not None) from None
         finally:
             if future is not None:
                 future.cancel()
 
-    def _no_answer(self) -> UnknownOutcomeError:
-        text = f"no answer within {self.timeout_s:g} s; the command may still take effect"
-        expired = self.channels.expired()
-        return UnknownOutcomeError(f"{text}; {expired}" if expired else text)
+    def _no_answer(self, *, is_sent: bool, hint: str = "the command may still take effect") -> UnknownOutcomeError:
+        """The error for a timeout; ``hint`` says what may become of a command that was sent."""
+        outcome = hint if is_sent else "the command was not sent, and has no effect"
+        text = f"no answer within {self.timeout_s:g} s; {outcome}"
+        if expired := self.channels.expired():
+            text += f"; {expired}"
+        return UnknownOutcomeError(text) if is_sent else NotSentError(text)

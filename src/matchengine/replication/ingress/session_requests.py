@@ -14,12 +14,15 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import Final, Protocol
 
-from matchengine.replication.admission.caller import CALLER, client_name
+from msgspec.structs import replace
+
+from matchengine.replication.admission.caller import CALLER, caller_identity, client_name
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.backend import Done, Outcome
 from matchengine.replication.contracts.levels import DEADLINES, KEYED_COMMANDS
 from matchengine.replication.ingress.contracts import IngressNode, PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
+from matchengine.replication.ingress.request_ids import names_for
 from matchengine.replication.sessions import (
     SESSION_OK,
     SessionAnswer,
@@ -81,9 +84,10 @@ class SessionRequests:
                 return _Refused(status)
         numbered = SessionCommand(session_id, sequence, acknowledged, command)
         if table is not None:
-            numbered = with_table(numbered, table)
+            numbered = with_table(numbered, replace(table, keys=names_for(caller_identity(), table.keys)))
         if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
-            numbered = with_key(numbered, key)
+            (name,) = names_for(caller_identity(), [key.name])
+            numbered = with_key(numbered, key._replace(name=name))
         if deadline_ns and self._machine.levels.library >= DEADLINES:
             numbered = with_deadline(numbered, deadline_ns)
         return self._node.propose_command(numbered)

@@ -13,27 +13,22 @@ from __future__ import annotations
 
 import asyncio
 import zlib
-from hashlib import blake2b
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import caller_identity
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
-from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
+from matchengine.replication.ingress.request_ids import REMEMBERED_S, key_name, result_not_kept, used_for_another
 from matchengine.replication.server.checks import require_level
 from matchengine.replication.server.own_session import OwnSession
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.replication.sessions.keyed import FirstAnswer, IdempotencyKey
-from matchengine.replication.sessions.request_table import KEY_BYTES
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
 
-#: Keys are kept half as long again, unless memory runs out, which leaves room for the clocks of different leaders.
-REMEMBERED_S: Final = 60
 _MILLISECOND_NS: Final = 10**6
-_SHOWN: Final = 80
 
 
 class RequestIds:
@@ -48,7 +43,7 @@ class RequestIds:
 
     async def execute(self, request_id: str, payload: bytes, normal_form: bytes) -> SessionAnswer:
         """The first answer to the caller's command with this id.  Equal commands have the same ``normal_form``."""
-        name = _key_name(request_id)
+        name = key_name(caller_identity(), request_id)
         checksum = zlib.crc32(normal_form) % _MILLISECOND_NS
         while (earlier := self._in_flight.get(name)) is not None:
             await asyncio.wait([earlier])
@@ -86,23 +81,10 @@ class RequestIds:
             )
 
 
-def _key_name(request_id: object) -> bytes:
-    if not isinstance(request_id, str):
-        raise TypeError(f"request_id: {type(request_id).__name__} is not str")
-    if not request_id:
-        raise InvalidArgumentError("request_id: '' is empty; give each request an id of its own, such as a UUID")
-    # No identity contains a line break.
-    return blake2b(f"{caller_identity()}\n{request_id}".encode(), digest_size=KEY_BYTES).digest()
-
-
 def _repeated(request_id: str, first: FirstAnswer, checksum: int) -> SessionAnswer:
-    shown = repr(request_id[:_SHOWN])
     if first.made_ns % _MILLISECOND_NS != checksum:
-        raise InvalidArgumentError(
-            f"request_id: {shown} was used for another command, and this command was not executed; "
-            "give each request an id of its own, and repeat a request unchanged"
-        )
+        raise used_for_another(request_id)
     answer = decode_answer(first.answer)
     if answer.status is not SESSION_OK:
-        raise TooLargeError(f"request_id: the command of {shown} was executed, but its result was too large to keep")
+        raise result_not_kept(request_id)
     return answer

@@ -4,27 +4,37 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager
 from functools import partial, reduce
+from itertools import groupby
 from typing import Final, Unpack, cast
 
 from matchengine import compat
-from matchengine.errors import DeadlineError, MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.errors import (
+    DeadlineError,
+    MatchEngineError,
+    NoLeaderError,
+    NotSentError,
+    RefusedError,
+    UnknownOutcomeError,
+)
+from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW
-from matchengine.replication.contracts.levels import DEADLINES
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW, Prepared
+from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES, Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
-from matchengine.venue.client.arguments import OrderTerms, decimal_text, set_client_id
+from matchengine.venue.client.arguments import OrderTerms, decimal_text, set_client_id, whole_number
 from matchengine.venue.client.batch_checks import check_batch, check_commands, check_recv_window
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.futures import FuturesClient
-from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Gathering, Recipients
+from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Gathering, Recipients, copies
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_constants import BUY as BUY  # noqa: PLC0414
 from matchengine.venue.client.order_constants import DAY as DAY  # noqa: PLC0414
@@ -36,14 +46,17 @@ from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
 from matchengine.venue.client.order_wire import OrderWire, TimedBatch, timed
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
+from matchengine.venue.client.request_ids import CallerWithId, RequestIds
 from matchengine.venue.client.windows import Window, too_late
 from matchengine.venue.order_attributes import ATTRIBUTES
+from matchengine.venue.typed_commands import PACKING_GATEWAYS
 
 logger = logging.getLogger(__name__)
 
 #: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
 GATEWAY_UNREAD_BYTES: Final = 128 * 1024
 
+_REQUEST_ID_LEVELS: Final = Levels(REQUEST_TABLES, PACKING_GATEWAYS)
 _CHOICES_ARE_NOT_KEPT: Final = (
     "the cluster is at machine level %(level)d, where an amendment turns off post-only and self-trade prevention "
     "unless it repeats them; give post_only= and self_trade= to replace(), or run `matchengine cluster upgrade`"
@@ -51,15 +64,20 @@ _CHOICES_ARE_NOT_KEPT: Final = (
 
 
 class ExchangeClient(FuturesClient):
-    """A client that sends orders and administrative commands to an exchange, in one session.
+    """A client that sends orders and administrative commands to an exchange, for any number of accounts.
 
     Use it with ``async with``.  Most methods take prices and quantities as decimal strings.  Concurrent calls share log
     entries, so one client for many coroutines is much faster than a client for each.  :meth:`submit`, :meth:`apply` and
     :meth:`slices` instead send one batch unchanged, which must fit in a log entry.
 
     A rejected order is a report, not an exception.  A call that waits ``timeout_s`` without a response raises
-    UnknownOutcomeError, and its command may still take effect once.  Orders are placed for ``account``, and ``cluster``
-    is a :class:`matchengine.ClusterIdentity`; see :class:`matchengine.Client` for the other common arguments.
+    UnknownOutcomeError, and its command may still take effect once, unless the error is a NotSentError.  If the session
+    ends, the calls in flight fail and are not resent.  The next call opens a new session, unless an operator has closed
+    the old one.  ``cluster`` is a :class:`matchengine.ClusterIdentity`; see :class:`matchengine.Client` for the other
+    common arguments.
+
+    Orders, amendments and cancels are for ``account``, unless a call names another one.  With a ``request_id``, any
+    client can repeat such a call safely; :meth:`send` has the rules.
 
     With ``recv_window_s``, an order, amendment or cancel is executed within that many seconds of its call, or never:
     then the call raises DeadlineError, and :meth:`submit` and :meth:`slices` return the status ``LATE``.  So after an
@@ -115,6 +133,10 @@ class ExchangeClient(FuturesClient):
         self._has_checked_level = False
         self._gathering = Gathering[Caller[pb.Report]](self._send_gathered)
         self._is_full = full
+        self._request_ids = RequestIds(self.session, full=full)
+        #: Keeps calls in order: a batch with request ids has to be sent again if the instruments have changed.
+        self._sending = asyncio.Lock()
+        self.session.is_self_renewing = True
 
     async def open(self) -> None:
         """Find the leader and open the session.
@@ -159,27 +181,69 @@ class ExchangeClient(FuturesClient):
         return response
 
     async def _send_gathered(self, callers: list[Caller[pb.Report]]) -> tuple[()]:
-        """Send one batch, which has the earliest deadline of its callers."""
-        window = None
-        if self._recv_window_s is not None:
-            callers = _without_late(callers)
-            window = reduce(Window.shared_with, [each.window for each in callers if each.window]) if callers else None
-        if callers:
-            commands = [command for caller in callers for command in caller.commands]
-            take = partial(self._take, Recipients(callers))
-            await (await self.session.submit(timed(commands, window), take, keeps=False))
+        """Send the callers in order; neighbours share a batch if they all have a request id, or none has."""
+        responses = []
+        async with self._sending:
+            for kind, group in groupby(callers, type):
+                neighbours = [*group]
+                try:
+                    if kind is CallerWithId:
+                        await self._require_request_ids()
+                        await self._request_ids.execute(cast("list[CallerWithId]", neighbours))
+                    elif response := await self.session.submit_when_ready(partial(self._prepare, neighbours)):
+                        responses.append((neighbours, response))
+                except MatchEngineError as error:
+                    _fail(neighbours, error)
+        for neighbours, response in responses:
+            try:
+                await response
+            except MatchEngineError as error:
+                _fail(neighbours, error)
         return ()
+
+    def _prepare(self, callers: list[Caller[pb.Report]]) -> Prepared[Batch] | None:
+        """The batch of the callers that still wait, with the earliest of their deadlines."""
+        if self._recv_window_s is not None:
+            # One late caller would make the whole batch late.
+            _fail([caller for caller in callers if caller.is_late()], too_late())
+        callers = [caller for caller in callers if not caller.future.done()]
+        if not callers:
+            return None
+        windows = [caller.window for caller in callers if caller.window]
+        window = reduce(Window.shared_with, windows) if windows else None
+        commands: list[pb.Command] = []
+        for caller in callers:
+            commands += caller.commands
+            caller.is_sent = True
+        return timed(commands, window), partial(self._take, Recipients(callers))
+
+    async def _require_request_ids(self) -> None:
+        """Learn the feature level before the first call with an id; raises RefusedError if it is too low."""
+        listing = self._request_ids.listing
+        if listing.known.level:
+            return
+        # Unlike a status, an empty batch follows the leader through a failover.
+        await (await self.session.submit(pack_batch(b"", KIND_ORDERS)))
+        status = await self._leader_status(self.timeout_s)
+        if status is None:
+            raise NotSentError(f"the leader at {self.session.leader} has not told its feature level; nothing was sent")
+        levels = Levels(status.active_levels.library, status.active_levels.machine)
+        if not levels.covers(_REQUEST_ID_LEVELS):
+            raise RefusedError(
+                f"request_id: this needs feature level {_REQUEST_ID_LEVELS}, and the cluster is at {levels}; "
+                "upgrade the nodes, and run `matchengine cluster upgrade`"
+            )
+        listing.learn(pb.Listing(level=levels.machine))
 
     def _take(self, recipients: Recipients[pb.Report], response: pb.SubmitResponse) -> None:
         """Take the next slice of the response to gathered commands."""
         if response.status == SESSION_STATUS_LATE:
-            for caller in recipients.callers:
-                caller.fail(too_late())
+            _fail(recipients.callers, too_late())
             return
         if self._is_full:
             add_log_position(response)
         reports = response.reports
-        recipients.deliver(reports if recipients.are_for_one(reports) else _copies(reports), has_more=response.more)
+        recipients.deliver(reports if recipients.are_for_one(reports) else copies(reports), has_more=response.more)
 
     async def _complete(self, reports: Sequence[pb.Report], commands: Sequence[pb.Command]) -> None:
         """With ``full``, complete the reports that are not, within ``timeout_s``."""
@@ -203,16 +267,28 @@ class ExchangeClient(FuturesClient):
 
     # --- orders ----------------------------------------------------------------------------
 
-    async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+    async def send(
+        self, commands: Sequence[pb.Command], *, account: int | None = None, request_id: str | None = None
+    ) -> list[pb.Report]:
         """Send any number of commands in order, and return their reports, whose ``command`` indexes ``commands``.
 
         Concurrent calls execute in the order in which they were made, but a call with more than MAX_GATHERED commands
         (half as many with conditions or futures terms) is split, and other calls may run between its parts.  Raises
         RefusedError for an oversized command, and UnknownOutcomeError if no report arrives for ``timeout_s``.
+
+        ``account`` replaces the account of every command.  A call with a ``request_id`` is executed once, whichever
+        clients send it: a repetition within 60 s gets the first reports.  Each account has ids of its own, and with
+        ``tls`` so has each identity.  Such a call must fit one batch, and returns no reports of counterparties.  It
+        raises InvalidArgumentError if the id is empty or was used for other commands, and BusyError if the cluster has
+        no room for more ids.  After UnknownOutcomeError or SessionExpiredError, repeat the call with the same id.
         """
         window = self._window()
         self._require_packed(commands)
         check_commands(commands)
+        if account is not None:
+            commands = [_for_account(command, account) for command in commands]
+        if request_id is not None and commands:
+            return await self._send_once(commands, window, request_id)
         reports: list[pb.Report] = []
         most = MAX_GATHERED // 2  # conditions and futures terms take further records
         if len(commands) > most and not any(
@@ -226,12 +302,25 @@ class ExchangeClient(FuturesClient):
                 self._gathering.add(caller)
                 reports += await caller.future
         except TimeoutError:
-            raise self._no_answer() from None
+            raise self._no_answer(is_sent=caller.is_sent or start > 0) from None
         except DeadlineError as error:
             if start:
                 text = f"the first {start} commands were executed; the others missed their window, and never will be"
                 raise UnknownOutcomeError(text) from error
             raise
+        await self._complete(reports, commands)
+        return reports
+
+    async def _send_once(
+        self, commands: Sequence[pb.Command], window: Window | None, request_id: str
+    ) -> list[pb.Report]:
+        self.session.require_open()
+        caller = CallerWithId(commands, window, self.timeout_s, request_id, self.channels.identity())
+        self._gathering.add(caller)
+        try:
+            reports = await caller.future
+        except TimeoutError:
+            raise self._no_answer(is_sent=caller.is_sent) from None
         await self._complete(reports, commands)
         return reports
 
@@ -245,6 +334,8 @@ class ExchangeClient(FuturesClient):
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce = GTC,
         conditions: pb.Conditions | None = None,
+        account: int | None = None,
+        request_id: str | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
         """Place a limit order, or a stop-limit order if ``stop_price`` is given, and return its reports.
@@ -254,7 +345,7 @@ class ExchangeClient(FuturesClient):
         first (``docs/reference/orders.md``).  Raises TypeError or ValueError for a malformed argument.
         """
         # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
-        command = pb.Command(account=self.account, conditions=conditions)
+        command = pb.Command(conditions=conditions)
         order = command.new_order
         set_client_id(order, "", cl_ord_id)
         order.symbol = symbol
@@ -265,7 +356,7 @@ class ExchangeClient(FuturesClient):
         order.quantity = decimal_text("quantity", quantity)
         if terms:
             _set_terms(command, compat.order_terms(terms))
-        return await self.send([command])
+        return await self._send_one(command, account, request_id)
 
     async def market_order(
         self,
@@ -276,6 +367,8 @@ class ExchangeClient(FuturesClient):
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce | None = None,
         conditions: pb.Conditions | None = None,
+        account: int | None = None,
+        request_id: str | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
         """Place a market order, or a stop order if ``stop_price`` is given, and return its reports.
@@ -294,65 +387,106 @@ class ExchangeClient(FuturesClient):
             quantity=decimal_text("quantity", quantity),
         )
         set_client_id(order, "", cl_ord_id)
-        command = pb.Command(account=self.account, new_order=order, conditions=conditions)
+        command = pb.Command(new_order=order, conditions=conditions)
         _set_terms(command, terms)
-        return await self.send([command])
+        return await self._send_one(command, account, request_id)
 
-    async def cancel_all(self, symbol: str = "", side: pb.Side = pb.SIDE_UNSPECIFIED) -> list[pb.Report]:
+    async def cancel_all(
+        self,
+        symbol: str = "",
+        side: pb.Side = pb.SIDE_UNSPECIFIED,
+        *,
+        account: int | None = None,
+        request_id: str | None = None,
+    ) -> list[pb.Report]:
         """Cancel all of the account's orders, optionally only in one instrument or on one side.
 
         Returns the reports.  The last report, of type "r", contains the number of cancelled orders.
         """
         request = pb.CancelAll(symbol=symbol, side=side)
-        return await self.send([pb.Command(account=self.account, cancel_all=request)])
+        return await self._send_one(pb.Command(cancel_all=request), account, request_id)
 
-    async def cancel_all_after(self, seconds: float) -> None:
+    async def cancel_all_after(self, seconds: float, *, account: int | None = None) -> None:
         """Cancel all of the account's orders after ``seconds``, unless another call resets the timer; 0 stops it.
 
         Raises RefusedError if the exchange rejects the timer, for example because its feature level is too low.
         """
         request = pb.CancelAll(after=round(seconds * 1e9))
-        (report,) = await self.send([pb.Command(account=self.account, cancel_all=request)])
+        (report,) = await self._send_one(pb.Command(cancel_all=request), account, None)
         if report.reason:
             raise RefusedError(f"cancel all after {seconds:g} s: {report.reason}")
 
     @asynccontextmanager
-    async def cancel_on_disconnect(self, seconds: float) -> AsyncGenerator[None]:
+    async def cancel_on_disconnect(
+        self, seconds: float, *, account: int | None = None, on_lapse: Callable[[], object] | None = None
+    ) -> AsyncGenerator[None]:
         """Within the block, have the exchange cancel the account's orders if this client is silent for ``seconds``.
 
         The client renews :meth:`cancel_all_after` in the background; it logs a failed renewal and keeps trying.  If the
         block ends without an exception, the timer is stopped and the orders stay open.
+
+        If the client reaches the exchange again only after the timer may have run out, it logs that and calls
+        ``on_lapse`` on its event loop: the orders have probably been cancelled, so read them again.
         """
+        where = {"account": self.account if account is None else account}
+        set_timer = self.cancel_all_after if account is None else partial(self.cancel_all_after, account=account)
+        timer = Window.from_now(round(seconds * 1e9))
+
+        async def renew(after_s: float) -> None:
+            nonlocal timer
+            next_timer = Window.from_now(round(after_s * 1e9))
+            await set_timer(after_s)
+            if timer.has_ended():
+                logger.warning("the orders of account %(account)s may have been cancelled by its timer", where)
+                if on_lapse is not None:
+                    asyncio.get_running_loop().call_soon(on_lapse)  # its exception must not end the renewals
+            timer = next_timer
 
         async def go_on() -> None:
             while True:
                 await asyncio.sleep(seconds / 3)
                 try:
-                    await self.cancel_all_after(seconds)
+                    await renew(seconds)
                 except MatchEngineError as error:
-                    where = {"account": self.account, "error": error}
-                    logger.warning("the orders of account %(account)s may be cancelled soon: %(error)s", where)
+                    logger.warning(
+                        "the orders of account %(account)s may be cancelled soon: %(error)s", {**where, "error": error}
+                    )
 
-        await self.cancel_all_after(seconds)
+        await set_timer(seconds)
         renewing = asyncio.create_task(go_on())
         try:
             yield
         finally:
             renewing.cancel()
             await asyncio.wait([renewing])
-        await self.cancel_all_after(0)
+        await renew(0)
 
-    async def cancel(self, cl_ord_id: int | str = 0, *, conditions: pb.Conditions | None = None) -> list[pb.Report]:
+    async def cancel(
+        self,
+        cl_ord_id: int | str = 0,
+        *,
+        conditions: pb.Conditions | None = None,
+        account: int | None = None,
+        request_id: str | None = None,
+    ) -> list[pb.Report]:
         """Cancel an open order, named by ``cl_ord_id`` or by ``order_id`` in ``conditions``; return the reports."""
         request = pb.CancelOrder()
         set_client_id(request, "orig_", cl_ord_id)
-        return await self.send([pb.Command(account=self.account, cancel=request, conditions=conditions)])
+        return await self._send_one(pb.Command(cancel=request, conditions=conditions), account, request_id)
 
-    async def reduce(self, symbol: str, cl_ord_id: int | str, quantity: str) -> list[pb.Report]:
+    async def reduce(
+        self,
+        symbol: str,
+        cl_ord_id: int | str,
+        quantity: str,
+        *,
+        account: int | None = None,
+        request_id: str | None = None,
+    ) -> list[pb.Report]:
         """Reduce an open order by ``quantity``, keeping its place in the queue, and return the reports."""
         change = pb.ReduceOrder(quantity=decimal_text("quantity", quantity))
         set_client_id(change, "orig_", cl_ord_id)
-        return await self.send([pb.Command(account=self.account, symbol=symbol, reduce=change)])
+        return await self._send_one(pb.Command(symbol=symbol, reduce=change), account, request_id)
 
     async def replace(
         self,
@@ -368,6 +502,8 @@ class ExchangeClient(FuturesClient):
         self_trade: pb.SelfTrade | None = None,
         stop_price: str = "",
         conditions: pb.Conditions | None = None,
+        account: int | None = None,
+        request_id: str | None = None,
     ) -> list[pb.Report]:
         """Change the price, quantity or stop price of an open order, and return the reports.
 
@@ -390,8 +526,8 @@ class ExchangeClient(FuturesClient):
         )
         set_client_id(change, "orig_", cl_ord_id)
         set_client_id(change, "", new_cl_ord_id)
-        reports = await self.send(
-            [pb.Command(account=self.account, symbol=symbol, replace=change, conditions=conditions)]
+        reports = await self._send_one(
+            pb.Command(symbol=symbol, replace=change, conditions=conditions), account, request_id
         )
         # Only afterwards: to wait for the level first would let later calls overtake this one.
         if (change.keep_post_only or change.keep_self_trade) and not self._has_checked_level:
@@ -410,20 +546,16 @@ class ExchangeClient(FuturesClient):
         return await self.session.ask_leader(lambda at: self._wire.read_leader(self.channels.get(at), timeout_s))
 
 
-def _without_late(callers: list[Caller[pb.Report]]) -> list[Caller[pb.Report]]:
-    """Fail the callers whose window has ended, which would make their whole batch late; returns the others."""
+def _fail(callers: Sequence[Caller[pb.Report]], error: MatchEngineError) -> None:
     for caller in callers:
-        if caller.is_late():
-            caller.fail(too_late())
-    return [caller for caller in callers if not caller.future.done()]
+        caller.fail(error)
 
 
-def _copies(reports: Sequence[pb.Report]) -> list[pb.Report]:
-    """A report keeps its whole response in memory, so a caller that keeps one would keep the reports of others."""
-    copies = [pb.Report() for _ in reports]
-    for copy, report in zip(copies, reports, strict=True):
-        copy.CopyFrom(report)
-    return copies
+def _for_account(command: pb.Command, account: int) -> pb.Command:
+    copy = pb.Command()
+    copy.CopyFrom(command)
+    copy.account = whole_number("account", account)
+    return copy
 
 
 def _set_terms(command: pb.Command, terms: OrderTerms) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any, Final
 
 from matchengine.errors import RefusedError
@@ -44,8 +44,16 @@ class FuturesClient(AdministrationClient):
     account: int
 
     @abstractmethod
-    async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
+    async def send(
+        self, commands: Sequence[pb.Command], *, account: int | None = None, request_id: str | None = None
+    ) -> list[pb.Report]:
         """See :meth:`matchengine.ExchangeClient.send`."""
+
+    def _send_one(self, command: pb.Command, account: int | None, request_id: str | None) -> Awaitable[list[pb.Report]]:
+        command.account = self.account if account is None else whole_number("account", account)
+        if request_id is None:
+            return self.send([command])  # a user's subclass may override send() without its keywords
+        return self.send([command], request_id=request_id)
 
     # --- for operators ---------------------------------------------------------------------
 
@@ -122,40 +130,62 @@ class FuturesClient(AdministrationClient):
         if response.reason:
             raise RefusedError(f"{response.reason}: {response.text}" if response.text else response.reason)
 
-    # --- for the client's account ----------------------------------------------------------
+    # --- for one account -------------------------------------------------------------------
 
-    async def set_leverage(self, symbol: str, leverage: int) -> None:
+    async def set_leverage(
+        self, symbol: str, leverage: int, *, account: int | None = None, request_id: str | None = None
+    ) -> None:
         """Set the account's leverage in a contract; raises RefusedError if the exchange refuses."""
         setting = pb.SetLeverage(leverage=whole_number("leverage", leverage))
-        await self._change(pb.Command(symbol=symbol, set_leverage=setting), f"leverage {leverage} in {symbol}")
+        await self._change(
+            pb.Command(symbol=symbol, set_leverage=setting), f"leverage {leverage} in {symbol}", account, request_id
+        )
 
-    async def set_margin_type(self, symbol: str, *, isolated: bool) -> None:
+    async def set_margin_type(
+        self, symbol: str, *, isolated: bool, account: int | None = None, request_id: str | None = None
+    ) -> None:
         """Choose isolated or cross margin in a contract; raises RefusedError while orders or a position are open."""
         setting = pb.SetMarginType(isolated=isolated)
-        await self._change(pb.Command(symbol=symbol, set_margin_type=setting), f"margin type in {symbol}")
+        await self._change(
+            pb.Command(symbol=symbol, set_margin_type=setting), f"margin type in {symbol}", account, request_id
+        )
 
-    async def set_position_mode(self, *, hedge_mode: bool) -> None:
+    async def set_position_mode(
+        self, *, hedge_mode: bool, account: int | None = None, request_id: str | None = None
+    ) -> None:
         """Choose hedge mode or one-way mode; raises RefusedError while orders or positions are open."""
-        await self._change(pb.Command(set_position_mode=pb.SetPositionMode(hedge_mode=hedge_mode)), "position mode")
+        await self._change(
+            pb.Command(set_position_mode=pb.SetPositionMode(hedge_mode=hedge_mode)),
+            "position mode",
+            account,
+            request_id,
+        )
 
     async def move_margin(
-        self, symbol: str, amount: str, *, position_side: pb.PositionSide = pb.POSITION_SIDE_BOTH
+        self,
+        symbol: str,
+        amount: str,
+        *,
+        position_side: pb.PositionSide = pb.POSITION_SIDE_BOTH,
+        account: int | None = None,
+        request_id: str | None = None,
     ) -> None:
         """Add margin to an isolated position, or remove it with an amount below 0; raises RefusedError if refused."""
         move = pb.MoveMargin(position_side=position_side, amount=decimal_text("amount", amount))
-        await self._change(pb.Command(symbol=symbol, move_margin=move), f"margin of {amount} in {symbol}")
+        await self._change(
+            pb.Command(symbol=symbol, move_margin=move), f"margin of {amount} in {symbol}", account, request_id
+        )
 
-    async def futures_transfer(self, amount: str) -> None:
+    async def futures_transfer(self, amount: str, *, account: int | None = None, request_id: str | None = None) -> None:
         """Move an amount from the spot balance to the futures wallet, or back if it is below 0.
 
         Raises RefusedError if the account does not have that much to spare.
         """
         transfer = pb.FuturesTransfer(amount=decimal_text("amount", amount))
-        await self._change(pb.Command(futures_transfer=transfer), f"transfer of {amount}")
+        await self._change(pb.Command(futures_transfer=transfer), f"transfer of {amount}", account, request_id)
 
-    async def _change(self, command: pb.Command, what: str) -> None:
-        command.account = self.account
-        for report in (await self.send([command]))[:1]:
+    async def _change(self, command: pb.Command, what: str, account: int | None, request_id: str | None) -> None:
+        for report in (await self._send_one(command, account, request_id))[:1]:
             if report.exec_type == ReportType.REJECTED and report.reason != "SETTING_UNCHANGED":
                 rule = report.text or explain_rejection(command, report.reason, RejectionFacts()) or "it is refused"
                 raise RefusedError(f"{what}: {report.reason}: {rule}")

@@ -43,7 +43,7 @@ class Caller(Generic[R]):
     ``timeout_s``.
     """
 
-    __slots__ = ("commands", "deadline_s", "first", "future", "reports", "room", "timeout_s", "window")
+    __slots__ = ("commands", "deadline_s", "first", "future", "is_sent", "reports", "room", "timeout_s", "window")
 
     def __init__(self, commands: Sequence[pb.Command], window: Window | None, timeout_s: float, first: int = 0) -> None:
         loop = asyncio.get_running_loop()
@@ -54,6 +54,8 @@ class Caller(Generic[R]):
         self.window = window
         self.deadline_s = loop.time() + timeout_s
         self.reports: list[R] = []
+        #: Set by a sender that tells a timeout in the queue from a timeout in flight.
+        self.is_sent = False
         #: How much of a batch it needs, in commands.
         self.room = len(commands)
         for command in commands:
@@ -110,6 +112,14 @@ class Recipients(Generic[R]):
             return
         while callers:
             callers.popleft().complete()
+
+
+def copies(reports: Sequence[pb.Report]) -> list[pb.Report]:
+    """A report keeps its whole response in memory, so a caller that keeps one would keep the reports of others."""
+    copied = [pb.Report() for _ in reports]
+    for copy, report in zip(copied, reports, strict=True):
+        copy.CopyFrom(report)
+    return copied
 
 
 C = TypeVar("C", bound=Caller[Any])

@@ -177,7 +177,8 @@ class Outcomes:
     def take(self, response: pb.SubmitResponse) -> None:
         """Take the next slice of the response."""
         try:
-            rows = _rows_in(response)
+            # No response of a gateway has balances.
+            rows = rows_in(response, with_balances=False)
             if not self.are_executed:
                 self.are_executed = self._take_statuses(response, rows)
                 self._recipients = Recipients(compress(self.requests, self.are_executed))
@@ -236,15 +237,14 @@ def end_overtaken_windows(batches: Iterable[Outcomes]) -> None:
                 earlier.window = Window.from_now()
 
 
-def _rows_in(response: pb.SubmitResponse) -> list[ReportRow]:
+def rows_in(response: pb.SubmitResponse, *, with_balances: bool) -> list[ReportRow]:
     """The reports of a response.  Unlike a feed, it may have rejections for funds, which get their text."""
     if not response.HasField("full_reports"):
         add_log_position(response)
         return [*map(row_of, response.reports)]
     packed = response.full_reports
     assets = {each.asset: each for each in packed.assets}
-    # No response of a gateway has balances.
-    rows = full_rows(packed.full, map(instrument_of, packed.instruments), assets, with_balances=False)
+    rows = full_rows(packed.full, map(instrument_of, packed.instruments), assets, with_balances=with_balances)
     if not _SHORTFALLS.isdisjoint([row.reason for row in rows]):
         for row, record in zip(rows, loops.split(packed.full), strict=True):
             if row.reason in _SHORTFALLS:
