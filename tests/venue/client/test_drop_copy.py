@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from tests.venue.client.scripted_nodes import Node, T, serving
 
-from matchengine import GapError
+from matchengine import GapError, HistoryChangedError, NoLeaderError
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
@@ -23,8 +23,8 @@ def response(index, *batches):
     return BatchesResponse(index=index, batches=batches, instruments=[ACME])
 
 
-def copied(*nodes, **arguments):
-    with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
+def copied(*nodes, timeout_s=10, **arguments):
+    with serving(*nodes) as addresses, ExchangeReader(addresses, timeout_s=timeout_s) as reader:
         return list(reader.drop_copy(**arguments))
 
 
@@ -62,3 +62,38 @@ def test_what_all_nodes_lack_is_an_error_or_an_element_of_its_own():
     assert error.value.complete_since == T + 4
     found = copied(lacking(4), lacking(4), until=9, gaps=True)
     assert [(each.after, each.index, each.complete_since) for each in found] == [(0, 4, T + 4), (4, 9, 0)]
+
+
+class Outage:
+    """A stream that fails until the client has warned twice, and then has ``responses``."""
+
+    def __init__(self, caplog, index, *responses):
+        self._caplog = caplog
+        self._warning = f"the drop copy waits at log index {index}"
+        self._responses = responses
+
+    def __iter__(self):
+        is_over = self._caplog.text.count(self._warning) >= 2
+        return iter(self._responses if is_over else [OSError("no leader")])
+
+
+@pytest.mark.ci
+def test_retry_outlasts_outages_at_the_start_and_within_an_entry(caplog):
+    streams = {
+        4: Outage(caplog, 4, response(5, batch(5, 50), batch(6, 60)), OSError("gone")),
+        5: Outage(caplog, 5, response(6, batch(6, 60), batch(6, 61))),
+    }
+    found = copied(Node(streams=streams), timeout_s=0.3, after=4, until=6, retry=True)
+    assert [[row.order_id for row in entries.rows()] for entries in found] == [[50], [60, 61]]
+
+
+def test_an_outage_is_an_error_without_retry():
+    with pytest.raises(NoLeaderError):
+        copied(Node(streams={0: [OSError("no leader")]}), timeout_s=0.05)
+
+
+def test_retry_hides_neither_a_gap_nor_a_position_beyond_the_log():
+    with pytest.raises(GapError):
+        copied(lacking(4), retry=True)
+    with pytest.raises(HistoryChangedError):
+        copied(Node(), after=2**63, retry=True)

@@ -5,6 +5,7 @@ Rules of this file.  Only whole log entries are handed on, because another node 
 
 from __future__ import annotations
 
+import logging
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
@@ -14,7 +15,9 @@ from typing import Any
 
 import grpc
 
+from matchengine.errors import NoLeaderError
 from matchengine.exchange.instruments import Instrument
+from matchengine.replication.client.leader_finder import pause
 from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch, Movement
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import instrument_of
@@ -25,6 +28,8 @@ from matchengine.venue.client.landmarks import Landmark, has_batches
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import Assets, NamedAsset, ReportRow, full_rows
+
+logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -66,7 +71,7 @@ class LogEntries:
 async def drop_copy(
     nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool, landmark: Landmark | None = None
 ) -> AsyncGenerator[LogEntries]:
-    """See :meth:`matchengine.ExchangeReader.drop_copy`."""
+    """See :meth:`matchengine.ExchangeReader.drop_copy`.  It advances ``request.after`` with each element."""
     instruments: dict[int, Instrument] = {}
     assets: dict[int, NamedAsset] = {}
     #: Batches of entries that are not whole yet.
@@ -109,3 +114,23 @@ async def drop_copy(
             yield LogEntries(after, request.after, batches, instruments, response.complete_since, assets, landmark)
             if has_ended():
                 return
+
+
+async def retrying_drop_copy(
+    nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool, landmark: Landmark | None
+) -> AsyncGenerator[LogEntries]:
+    """A :func:`drop_copy` that resumes after each outage."""
+    if landmark is None:
+        # A position beyond the end of the log would look like an outage, and the entries up to it would be skipped.
+        landmark = Landmark(request.after)
+    while True:
+        try:
+            async with aclosing(drop_copy(nodes, request, has_gaps=has_gaps, landmark=landmark)) as stream:
+                async for entries in stream:
+                    landmark = entries.landmark
+                    yield entries
+        except NoLeaderError as error:
+            logger.warning("the drop copy waits at log index %d: %s", request.after, error)
+            await pause()
+        else:
+            return

@@ -30,7 +30,7 @@ from matchengine.venue.client.arguments import (
     set_client_id,
     time_ns,
 )
-from matchengine.venue.client.drop_copy import LogEntries, drop_copy
+from matchengine.venue.client.drop_copy import LogEntries, drop_copy, retrying_drop_copy
 from matchengine.venue.client.exchange_reads import ExchangeReads, is_current
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.feeds import (
@@ -430,12 +430,16 @@ class ExchangeReader:
         updates: bool = False,
         gaps: bool = False,
         landmark: Landmark | None = None,
+        retry: bool = False,
     ) -> AsyncGenerator[LogEntries]:
         """Yield every event of every account, once and in order, starting after the log index ``after``.
 
         The stream ends at the index ``until``; without it, the stream continues, and yields an element every few
         seconds when idle.  Raises GapError if no node keeps the next entries; with ``gaps``, it yields an element with
         ``complete_since`` instead.  With certificates, this requires an administrator.
+
+        With ``retry``, the stream outlasts any outage: it logs a warning instead of raising NoLeaderError, and resumes
+        when the cluster is back.
 
         Raises HistoryChangedError if it reconnects to a cluster that has lost delivered entries.  To extend this check
         to an earlier drop copy with the same options, pass the ``landmark`` of the element whose ``index`` is
@@ -444,7 +448,8 @@ class ExchangeReader:
         request = journal_pb2.BatchesRequest(
             after=after, until=until, commands=commands, reports=reports, updates=updates
         )
-        return drop_copy(self._nodes, request, has_gaps=gaps, landmark=landmark)
+        follow = retrying_drop_copy if retry else drop_copy
+        return follow(self._nodes, request, has_gaps=gaps, landmark=landmark)
 
     async def journal_status(self, *, required: bool = False) -> dict[str, journal_pb2.JournalStatus]:
         """Return each node's journal status by address, omitting nodes that do not respond.
