@@ -175,7 +175,10 @@ install() {
     case $1 in
         system) install_system ;;
         clients) "${pip[@]}" install -c constraints.txt --no-compile --group web-clients --group notebook ;;
-        go) GOGC=400 .venv/bin/python tests/go_programs.py >/dev/null ;;
+        go)
+            GOGC=400 .venv/bin/python tests/go_programs.py >/dev/null
+            go -C examples/go_fills mod download
+            ;;
         java) .venv/bin/python tests/java_libraries.py tests/interop/quickfixj tests/export/kafka ;;
         nginx) unpack nginx nginx libnginx-mod-stream ;;
         prometheus) unpack prometheus prometheus ;;

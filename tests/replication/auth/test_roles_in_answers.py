@@ -133,6 +133,18 @@ async def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates,
             assert (await ask(market, "fay", "Journal.Movements", fields))[0].index
 
 
+async def test_the_drop_copy_is_for_administrators(certificates, tmp_path):
+    async def first_response(market, name):
+        async with service_channel(market.address, TlsDirectory(market.certificates / name)) as channel:
+            return await journal_pb2_grpc.JournalStub(channel).DropCopy(journal_pb2.DropCopyRequest()).read()
+
+    async with secret_market(certificates, tmp_path) as market:
+        assert str(EVES) in secrets_in(await first_response(market, "ada"))
+        for name in ("tom", "fay"):
+            with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+                await first_response(market, name)
+
+
 def typed(symbol, _instrument, count):
     order = {"symbol": symbol, "side": BUY, "ord_type": pb.ORD_TYPE_LIMIT, "price": "100", "quantity": "1"}
     order["time_in_force"] = pb.TIME_IN_FORCE_IOC

@@ -254,6 +254,41 @@ async def test_batches_end_with_a_gap(journal):
     assert [(each.index, each.complete_since, len(each.batches)) for each in told] == [(2, 2_001, 0)]
 
 
+async def test_the_drop_copy_has_the_same_reports_as_messages_and_as_records(market):
+    async with market() as (exchange, reader):
+        trade(exchange, 2, 10_001)
+        exchange.send(cancel(99), order(5, Side.BUY, 1, 1, instrument=7))
+        exchange.put(pack_instrument("ACME", "0.005", "0.5", Listing.CHANGE))
+        trade(exchange, 3, 19_999, instrument=2)
+        exchange.put(pack_instrument("ACME", "1", "1", Listing.DELIST))
+        stub = JournalStub(reader._channels.get(exchange.nodes[0].served_at))
+        stream = stub.DropCopy(pb.DropCopyRequest(until=exchange.index))
+        reports = [report async for response in stream for report in response.reports]
+        rows = [row async for entries in reader.drop_copy(until=exchange.index) for row in entries.rows()]
+    assert reports == [row.message() for row in rows]
+    assert [each.last_px for each in reports if each.exec_type == "F"] == ["100.01", "100.01", "99.995", "99.995"]
+    assert [each.reason for each in reports if each.reason] == ["UNKNOWN_ORDER", "UNKNOWN_INSTRUMENT"]
+
+
+async def test_the_drop_copy_advances_its_index_only_with_whole_entries(journal, monkeypatch):
+    monkeypatch.setattr(drop_copy, "_TRANSLATED_BYTES", 4 * MIN_FULL_BYTES + 50)
+    async with journal() as (exchange, stub):
+        exchange.send(*(order(name, Side.SELL, 1, 100) for name in range(1, 10)))
+        exchange.send(order(10, Side.SELL, 1, 100))
+        told = [each async for each in stub.DropCopy(pb.DropCopyRequest(after=1, until=3))]
+    assert [[report.cl_ord_id for report in each.reports] for each in told] == [[1, 2, 3, 4], [5, 6, 7, 8], [9, 10]]
+    assert [(each.index, each.more) for each in told] == [(1, True), (1, True), (3, False)]
+
+
+async def test_the_drop_copy_ends_before_a_gap(journal):
+    async with journal() as (exchange, stub):
+        trade(exchange, 1, 100)
+        exchange.restore()
+        trade(exchange, 1, 100)
+        told = [each async for each in stub.DropCopy(pb.DropCopyRequest(after=1))]
+    assert told == [pb.DropCopyResponse(index=1, gap_until=2, complete_since=2_001)]
+
+
 async def test_batches_count_as_a_subscription(make_node, serving, failing):
     node = make_node()
     node.admission.subscriptions = Subscriptions(client_limit=0, limit=1)
