@@ -7,10 +7,12 @@ import struct
 import pytest
 from exchange_tools import BUY, SELL, batch, listed, new, reports, rules_batch, terms
 from implementations import every_build
+from money_tools import deposit
 
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, MAX_ACCOUNTS
 from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.money_codec import pack_asset, pack_funding, unpack_outcomes
 from matchengine.exchange.snapshot import ACCOUNT
 from matchengine.exchange.types import CommandType, Reason, Rule
 
@@ -42,6 +44,10 @@ def test_also_within_a_batch_and_for_a_cancellation(build):
     """Accounts that are known may go on, and a rejection does not count."""
     engine = _crowded(build, NEWEST_LEVEL, MAX_ACCOUNTS - 2)
     first, second, third = (MAX_ACCOUNTS + number for number in (1, 2, 3))
+    engine.execute(pack_asset("USD", 2), 0)
+    for accounts, reason in ((first, second, third), Reason.TOO_MANY_ACCOUNTS), ((7, 8, 9), Reason.NONE):
+        group = pack_funding([deposit(account, 1, 5) for account in accounts], all_or_nothing=True)
+        assert unpack_outcomes(engine.execute(group, 0))[0].reason == reason
     allowed = new(1, SELL, 1, 9, account=first), _cancel_all(second), new(2, SELL, 1, 9, account=first)
     refused = new(1, SELL, 1, 9, account=third), _cancel_all(third)
     told = _reasons(engine, new(1, SELL, 0, 9, account=third), *allowed, *refused, new(1, SELL, 1, 9, account=7))

@@ -315,6 +315,18 @@ async def the_house_limits_positions(cluster, channel):
     return report.reason == "POSITION_OUT_OF_LIMITS"
 
 
+def knows_call_with_assets(call):
+    """The call names an unknown asset, so it is refused at each level, and changes nothing."""
+
+    async def is_there(cluster, _channel):
+        async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
+            with pytest.raises(RefusedError, match=r"is not an asset|needs feature level|too old") as refused:
+                await call(client)
+        return "is not an asset" in str(refused.value)
+
+    return is_there
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -348,6 +360,16 @@ FEATURES = [
     Feature("conditions limit open orders", Levels(0, 9), conditions_limit_open_orders),
     Feature("contracts are listed", Levels(0, 10), contracts_are_listed),
     Feature("the clearing house limits positions", Levels(0, 11), the_house_limits_positions),
+    Feature(
+        "fundings are all or nothing",
+        Levels(0, 12),
+        knows_call_with_assets(lambda client: client.fund([fundings.deposit(1, "NONE", "1")], all_or_nothing=True)),
+    ),
+    Feature(
+        "instruments are listed with assets",
+        Levels(0, 12),
+        knows_call_with_assets(lambda client: client.add_instrument("NONE", "1", "1", base="NONE", quote="USD")),
+    ),
 ]
 
 
@@ -617,8 +639,8 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
 @pytest.mark.parametrize(
     ("release", "order"),
     [
-        ("0.8.0", "leader last"),
         # The last release from which the upgrade raises the level.
+        ("0.8.0", "leader last"),
         ("0.6.0", "leader first"),
         *nightly([("0.8.0", "leader first"), ("0.7.0", "leader last")]),
         *nightly(zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"]))),

@@ -72,13 +72,8 @@ class AssetTable:
             return None
         return replace(named, base_per_lot=per_lot, quote_per_amount=per_amount)
 
-    def name(self, naming: AssetNaming, instruments: InstrumentTable, books: Books) -> Reason:
-        """Give an instrument its assets, or change how its fees are paid; the reason of a refusal, or NONE."""
-        instrument = instruments.get(naming.instrument)
-        if instrument is None:
-            return Reason.UNKNOWN_INSTRUMENT
-        if books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED:
-            return Reason.INSTRUMENT_DELISTED
+    def resolve(self, naming: AssetNaming, instrument: Instrument) -> InstrumentAssets | Reason:
+        """The named assets in the units of an instrument, or the reason why it cannot have them."""
         if naming.base not in self.totals or naming.quote not in self.totals:
             return Reason.UNKNOWN_ASSET
         if naming.base == naming.quote:
@@ -87,6 +82,18 @@ class AssetTable:
         wanted = self.fitted(InstrumentAssets(naming.base, naming.quote, 0, 0, *fees), instrument)
         if wanted is None:
             return Reason.UNITS_DO_NOT_FIT
+        return wanted
+
+    def name(self, naming: AssetNaming, instruments: InstrumentTable, books: Books) -> Reason:
+        """Give an instrument its assets, or change how its fees are paid; the reason of a refusal, or NONE."""
+        instrument = instruments.get(naming.instrument)
+        if instrument is None:
+            return Reason.UNKNOWN_INSTRUMENT
+        if books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED:
+            return Reason.INSTRUMENT_DELISTED
+        wanted = self.resolve(naming, instrument)
+        if isinstance(wanted, Reason):
+            return wanted
         reason = _check_change(books, instrument.number, wanted)
         if not reason:
             books.set_assets(instrument.number, wanted)

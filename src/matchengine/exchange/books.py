@@ -226,6 +226,9 @@ class Books(OpenOrders, Protocol):
     def has_room_for(self, account: int) -> bool:
         """Whether an order of the account would not be rejected with TOO_MANY_ACCOUNTS."""
 
+    def has_room_for_all(self, accounts: set[int]) -> bool:
+        """Whether the new ones among these accounts fit into the exchange together."""
+
     def unbook(
         self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
     ) -> None:

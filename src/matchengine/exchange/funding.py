@@ -3,12 +3,14 @@
 Rules of this file.  Only the next number of a source is executed, and a refusal uses it up as well: what has failed
 once cannot succeed when it is sent again.  So one number for each source says what is done, however long ago.  Outcomes
 are remembered only for the last requests.  A withdrawal has no timeout, because the bank may have paid.
+
+A group is checked as a whole before anything moves.  It uses up all of its numbers, or none if one is not in turn.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Generator, Iterator, Sequence
 from struct import Struct
 from typing import Final, TypeAlias
 
@@ -21,6 +23,7 @@ from matchengine.exchange.freezes import Freezes
 from matchengine.exchange.full_reports import MovementPart, unpack_amount
 from matchengine.exchange.levels import MORE_SOURCES
 from matchengine.exchange.money_codec import (
+    ENDINGS,
     OUTCOME,
     REQUEST,
     FundingRequest,
@@ -42,7 +45,7 @@ MAX_OPEN_WITHDRAWALS: Final = 65_536
 #: Of all sources together.
 REMEMBERED_OUTCOMES: Final = 65_536
 
-_ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
+_REQUESTS_PER_STEP: Final = 128
 _REASONS: Final = frozenset(Reason)
 _COUNT: Final = Struct("<I")
 #: name, next number
@@ -51,10 +54,53 @@ _RECORDS_PER_CHUNK: Final = 4096
 
 #: The source, the number, and whether the request ends the withdrawal that has them.
 _Key: TypeAlias = tuple[str, int, bool]
+#: The outcome of a refused request by its position; empty if none is refused.
+_Refusal: TypeAlias = dict[int, MoneyOutcome]
+#: Yields after each piece of work, and returns an outcome for each request.
+_Outcomes: TypeAlias = Generator[None, None, list[MoneyOutcome]]
 
 
 def _key(request: FundingRequest) -> _Key:
-    return request.source, request.number, request.kind in _ENDINGS
+    return request.source, request.number, request.kind in ENDINGS
+
+
+def _has_room_for(source: str, sources: int, level: int) -> bool:
+    if level < MORE_SOURCES:
+        return sources < MAX_EARLIER_SOURCES
+    return source == AUTO_SOURCE or sources < MAX_SOURCES
+
+
+def _is_pause(position: int) -> bool:
+    return position > 0 and not position % _REQUESTS_PER_STEP
+
+
+def _outcome(request: FundingRequest, reason: Reason, available: int = 0) -> MoneyOutcome:
+    return MoneyOutcome(reason, request.number, request.account, request.asset, request.amount, available)
+
+
+class _Pending:
+    """What the earlier requests of a group will change, if the group is executed."""
+
+    def __init__(self) -> None:
+        #: By account and asset.
+        self.free: defaultdict[tuple[int, int], int] = defaultdict(int)
+        #: By asset.
+        self.deposited: defaultdict[int, int] = defaultdict(int)
+        self.withdrawals = 0
+
+    def add(self, request: FundingRequest) -> None:
+        if request.kind == MovementKind.DEPOSIT:
+            self.deposited[request.asset] += request.amount
+            self.free[request.account, request.asset] += request.amount
+            return
+        self.free[request.account, request.asset] -= request.amount
+        if request.kind == MovementKind.TRANSFER:
+            self.free[request.other_account, request.asset] += request.amount
+        else:
+            self.withdrawals += 1
+
+    def available(self, request: FundingRequest, books: Books) -> int:
+        return books.balance(request.account, request.asset).free + self.free[request.account, request.asset]
 
 
 class Funding:
@@ -78,33 +124,94 @@ class Funding:
         rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
         return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
 
-    def execute(self, request: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
-        """Execute the request at a position of its batch, unless that was done before."""
-        if request.kind in _ENDINGS:
+    def execute_each(self, requests: Sequence[FundingRequest], bookings: Bookings) -> _Outcomes:
+        """Execute each request by itself, unless that was done before."""
+        outcomes = []
+        for position, request in enumerate(requests):
+            if _is_pause(position):
+                yield
+            outcomes.append(self._execute(request, position, bookings))
+        return outcomes
+
+    def execute_group(self, requests: Sequence[FundingRequest], bookings: Bookings) -> _Outcomes:
+        """Execute all of the requests or none, unless that was done before."""
+        if all(map(self._has_used_number, requests)):
+            return (yield from self.execute_each(requests, bookings))
+        if misnumbered := self._misnumbered(requests, bookings.level):
+            others = MoneyOutcome(Reason.NOT_ATTEMPTED)
+            return [misnumbered.get(position, others) for position in range(len(requests))]
+        numbered = [self._use_number(request) for request in requests]
+        refused = yield from self._try_out(numbered, bookings.books)
+        outcomes = []
+        for position, request in enumerate(numbered):
+            if _is_pause(position):
+                yield
+            if refused:
+                outcome = refused.get(position, _outcome(request, Reason.NOT_ATTEMPTED))
+            else:
+                self._move(request, position, bookings)
+                outcome = _outcome(request, Reason.NONE)
+            outcomes.append(self._remember(request, outcome))
+        return outcomes
+
+    def _execute(self, request: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
+        if request.kind in ENDINGS:
             return self._end(FundingRequest(request.kind, request.source, request.number), position, bookings)
-        expected = self.next_numbers.get(request.source, 1)
-        if 0 < request.number < expected:
+        if self._has_used_number(request):
             return self._repeated(request, Reason.NUMBER_REUSED) or MoneyOutcome(Reason.DONE_BEFORE, request.number)
-        if request.number > expected:
-            return MoneyOutcome(Reason.NUMBER_SKIPPED, expected)
-        if expected == 1 and not self._has_room_for(request.source, bookings.level):
-            return MoneyOutcome(Reason.TOO_MANY_SOURCES)
-        request = replace(request, number=expected)
-        self.next_numbers[request.source] = expected + 1
-        reason = self._check(request, bookings.books)
-        if not reason:
+        if misnumbered := self._misnumbered([request], bookings.level):
+            return misnumbered[0]
+        request = self._use_number(request)
+        outcome = self._predict(request, bookings.books, _Pending())
+        if not outcome.reason:
             self._move(request, position, bookings)
-        is_short = reason == Reason.INSUFFICIENT_FUNDS
-        available = bookings.books.balance(request.account, request.asset).free if is_short else 0
-        outcome = MoneyOutcome(reason, expected, request.account, request.asset, request.amount, available)
         return self._remember(request, outcome)
 
-    def _has_room_for(self, source: str, level: int) -> bool:
-        if level < MORE_SOURCES:
-            return len(self.next_numbers) < MAX_EARLIER_SOURCES
-        return source == AUTO_SOURCE or len(self.next_numbers) < MAX_SOURCES
+    def _has_used_number(self, request: FundingRequest) -> bool:
+        return 0 < request.number < self.next_numbers.get(request.source, 1)
 
-    def _check(self, request: FundingRequest, books: Books) -> Reason:
+    def _use_number(self, request: FundingRequest) -> FundingRequest:
+        number = self.next_numbers.get(request.source, 1)
+        self.next_numbers[request.source] = number + 1
+        return replace(request, number=number)
+
+    def _misnumbered(self, requests: Sequence[FundingRequest], level: int) -> _Refusal:
+        """The first request that cannot have the next number of its source."""
+        next_numbers: dict[str, int] = {}
+        sources = len(self.next_numbers)
+        for position, request in enumerate(requests):
+            expected = next_numbers.get(request.source) or self.next_numbers.get(request.source, 1)
+            if 0 < request.number < expected:
+                return {position: MoneyOutcome(Reason.NUMBER_REUSED, request.number)}
+            if request.number > expected:
+                return {position: MoneyOutcome(Reason.NUMBER_SKIPPED, expected)}
+            if expected == 1:
+                if not _has_room_for(request.source, sources, level):
+                    return {position: MoneyOutcome(Reason.TOO_MANY_SOURCES)}
+                sources += 1
+            next_numbers[request.source] = expected + 1
+        return {}
+
+    def _try_out(self, requests: Sequence[FundingRequest], books: Books) -> Generator[None, None, _Refusal]:
+        """The first request that would be refused if they were executed in order."""
+        pending = _Pending()
+        for position, request in enumerate(requests):
+            if _is_pause(position):
+                yield
+            outcome = self._predict(request, books, pending)
+            if outcome.reason:
+                return {position: outcome}
+            pending.add(request)
+        if not books.has_room_for_all({account for account, _asset in pending.free}):
+            return {0: _outcome(requests[0], Reason.TOO_MANY_ACCOUNTS)}
+        return {}
+
+    def _predict(self, request: FundingRequest, books: Books, pending: _Pending) -> MoneyOutcome:
+        reason = self._check(request, books, pending)
+        is_short = reason == Reason.INSUFFICIENT_FUNDS
+        return _outcome(request, reason, pending.available(request, books) if is_short else 0)
+
+    def _check(self, request: FundingRequest, books: Books, pending: _Pending) -> Reason:
         if request.kind != MovementKind.DEPOSIT and request.account in self._freezes.accounts:
             return Reason.ACCOUNT_FROZEN
         total = self._assets.totals.get(request.asset)
@@ -114,7 +221,7 @@ class Funding:
             return Reason.INVALID_AMOUNT
         if request.kind == MovementKind.DEPOSIT:
             # Then no balance can overflow, whatever is traded.
-            if total + request.amount >= MAX_AMOUNT_UNITS:
+            if total + pending.deposited[request.asset] + request.amount >= MAX_AMOUNT_UNITS:
                 return Reason.TOTAL_OUT_OF_LIMITS
             return Reason.NONE if books.has_room_for(request.account) else Reason.TOO_MANY_ACCOUNTS
         if request.kind == MovementKind.TRANSFER:
@@ -122,9 +229,9 @@ class Funding:
                 return Reason.SAME_ACCOUNT
             if not books.has_room_for(request.other_account):
                 return Reason.TOO_MANY_ACCOUNTS
-        elif len(self._withdrawals) == MAX_OPEN_WITHDRAWALS:
+        elif len(self._withdrawals) + pending.withdrawals == MAX_OPEN_WITHDRAWALS:
             return Reason.TOO_MANY_WITHDRAWALS
-        is_short = books.balance(request.account, request.asset).free < request.amount
+        is_short = pending.available(request, books) < request.amount
         return Reason.INSUFFICIENT_FUNDS if is_short else Reason.NONE
 
     def _end(self, ending: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
@@ -132,9 +239,7 @@ class Funding:
         if record := self._withdrawals.pop((source, number), None):
             reserved = unpack_request(record)
             self._move(replace(reserved, kind=ending.kind), position, bookings)
-            return self._remember(
-                ending, MoneyOutcome(Reason.NONE, number, reserved.account, reserved.asset, reserved.amount)
-            )
+            return self._remember(ending, _outcome(reserved, Reason.NONE))
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
             return repeated
         # An ending is remembered for longer than its reservation, so a number that is remembered has reserved nothing.

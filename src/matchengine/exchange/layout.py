@@ -25,6 +25,9 @@ All numbers are little-endian.  A batch is one log entry's payload::
               answer is of the same kind
     kind 16 : a contract, as :mod:`matchengine.exchange.futures.contracts` has it; from level 10 on; the answer is of
               the same kind, and has the record of a kind-2 answer
+    kind 17 : as kind 11, but all of the requests are executed or none; from level 12 on
+    kind 18 : a new instrument with its assets, as :mod:`matchengine.exchange.spot_listing` has it; from level 12 on;
+              the answer is of the same kind, and has the record of a kind-2 answer
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
@@ -63,7 +66,9 @@ KIND_CALENDAR: Final = 13
 KIND_TIME: Final = 14
 KIND_FREEZE: Final = 15
 KIND_CONTRACT: Final = 16
-MONEY_KINDS: Final = (KIND_ASSET, KIND_INSTRUMENT_ASSETS, KIND_FUNDING, KIND_BUST, KIND_FREEZE)
+KIND_FUNDING_GROUP: Final = 17
+KIND_SPOT_LISTING: Final = 18
+MONEY_KINDS: Final = (KIND_ASSET, KIND_INSTRUMENT_ASSETS, KIND_FUNDING, KIND_BUST, KIND_FREEZE, KIND_FUNDING_GROUP)
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 #: The highest level that this version can execute.
-NEWEST_LEVEL: Final = 11
+NEWEST_LEVEL: Final = 12
 #: The lowest level that the kernel executes.  The reference book executes all.
 KERNEL_LEVEL: Final = 6
 
@@ -140,3 +140,8 @@ FUTURES: Final = 10
 #: cannot pay, and a funding time is paid once.  An order that ends with its position needs that position, and an
 #: account has a cancel timer in each contract.  A new mark can name the pinned mark that it replaces.
 FAIR_CONTRACTS: Final = 11
+
+#: Deposits, transfers and withdrawals can form a group, of which all or none are executed.
+FUNDING_GROUPS: Final = 12
+#: One log entry lists an instrument and sets its assets.
+LISTING_WITH_ASSETS: Final = 12

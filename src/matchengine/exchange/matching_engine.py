@@ -49,6 +49,7 @@ from matchengine.exchange.instruments import (
 )
 from matchengine.exchange.reference.books import ReferenceBooks
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, encode_head, encode_header
+from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
     MAX_INT64,
@@ -328,16 +329,9 @@ class MatchingEngine(EngineQueries):
 
     def _administer(self, batch: bytes, kind: int, count: int, index: int) -> Generator[None, None, BatchOutcome]:
         """Execute a batch without command records; it yields after each piece of long work."""
-        if kind == layout.KIND_INSTRUMENT and count == 1 and is_definition(batch[BATCH_HEADER_BYTES:]):
-            number, reason = yield from self._define(batch[BATCH_HEADER_BYTES:])
+        if count == 1 and (listed := (yield from self._list(kind, batch[BATCH_HEADER_BYTES:], index))):
             self.listings += 1
-            return self._answered(kind, [pack_listed(number, reason)])
-        if kind == layout.KIND_CONTRACT and count == 1 and self._level >= levels.FUTURES:
-            listing = unpack_listing(batch[BATCH_HEADER_BYTES:])
-            if listing is not None:
-                number, reason = yield from self._list_contract(*listing, index)
-                self.listings += 1
-                return self._answered(kind, [pack_listed(number, reason)])
+            return self._answered(kind, [pack_listed(*listed)])
         if kind == layout.KIND_GRANTS and self._level >= levels.GRANTS:
             reason = self.grants.execute(batch, count, self._level)
             return self._refused(reason, index) if reason else self._answered(layout.KIND_ORDERS, [])
@@ -411,6 +405,27 @@ class MatchingEngine(EngineQueries):
         return phases
 
     # --- instruments -------------------------------------------------------------------------
+
+    def _list(self, kind: int, body: bytes, index: int) -> Generator[None, None, tuple[int, Reason] | None]:
+        """Execute a batch that defines an instrument; None, and no change, for any other batch."""
+        if kind == layout.KIND_INSTRUMENT and is_definition(body):
+            return (yield from self._define(body))
+        is_contract = kind == layout.KIND_CONTRACT and self._level >= levels.FUTURES
+        if is_contract and (contract := unpack_listing(body)):
+            return (yield from self._list_contract(*contract, index))
+        is_spot = kind == layout.KIND_SPOT_LISTING and self._level >= levels.LISTING_WITH_ASSETS
+        if is_spot and (spot := unpack_spot_listing(body)):
+            return (yield from self._list_spot(spot))
+        return None
+
+    def _list_spot(self, listing: SpotListing) -> Generator[None, None, tuple[int, Reason]]:
+        assets = self._treasury.assets
+        number, reason = listing.check(self._table, assets, self._books)
+        if not reason:
+            number, reason = yield from self._define(listing.definition)
+        if not reason:
+            reason = assets.name(replace(listing.naming, instrument=number), self._table, self._books)
+        return number, reason
 
     def _define(self, definition: bytes) -> Generator[None, None, tuple[int, Reason]]:
         """Add, change or delist an instrument; it returns as :meth:`InstrumentTable.define`."""

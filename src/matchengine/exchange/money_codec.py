@@ -20,6 +20,7 @@ from matchengine.exchange.layout import (
     KIND_BUST,
     KIND_FREEZE,
     KIND_FUNDING,
+    KIND_FUNDING_GROUP,
     KIND_INSTRUMENT_ASSETS,
     MAX_BATCH_BYTES,
     MONEY_KINDS,
@@ -44,6 +45,8 @@ _FREEZE: Final = struct.Struct("<?3xI")
 OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 
 MAX_REQUESTS: Final = (MAX_BATCH_BYTES - BATCH_HEADER_BYTES) // REQUEST.size
+#: The kinds of requests that end a withdrawal, and have no number of their own.
+ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
 
 
 def is_name(name: str) -> bool:
@@ -149,11 +152,12 @@ def _check_kind(kind: int) -> None:
         raise ValueError(f"kind: {kind} is not that of a deposit, a transfer or a step of a withdrawal")
 
 
-def pack_funding(requests: Sequence[FundingRequest]) -> bytes:
-    """The batch of requests, each of which is executed by itself, and has an outcome."""
+def pack_funding(requests: Sequence[FundingRequest], *, all_or_nothing: bool = False) -> bytes:
+    """The batch of requests, each of which has an outcome."""
     if len(requests) > MAX_REQUESTS:
         raise ValueError(f"requests: {len(requests)} are more than the {MAX_REQUESTS} of a batch")
-    return pack_batch_header(KIND_FUNDING, len(requests)) + b"".join(each.pack() for each in requests)
+    kind = KIND_FUNDING_GROUP if all_or_nothing else KIND_FUNDING
+    return pack_batch_header(kind, len(requests)) + b"".join(each.pack() for each in requests)
 
 
 def unpack_request(record: bytes) -> FundingRequest:
@@ -168,6 +172,15 @@ def unpack_request(record: bytes) -> FundingRequest:
 def unpack_funding(body: bytes) -> list[FundingRequest]:
     """The argument of :func:`pack_funding`, from what follows the header."""
     return [unpack_request(body[at : at + REQUEST.size]) for at in range(0, len(body), REQUEST.size)]
+
+
+def unpack_funding_group(body: bytes) -> list[FundingRequest]:
+    """The same for a batch that is all or nothing."""
+    requests = unpack_funding(body)
+    # An ending uses up no number, so nothing would keep a refused one from succeeding when it is sent again.
+    if any(request.kind in ENDINGS for request in requests):
+        raise ValueError("batch: a group cannot post or void a withdrawal")
+    return requests
 
 
 # --- busts ---------------------------------------------------------------------------------

@@ -18,13 +18,21 @@ from matchengine.exchange.busts import Busts, BustSetting, RunAhead
 from matchengine.exchange.freezes import Freezes
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.instruments import InstrumentTable
-from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FREEZE, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
+from matchengine.exchange.layout import (
+    KIND_ASSET,
+    KIND_BUST,
+    KIND_FREEZE,
+    KIND_FUNDING,
+    KIND_FUNDING_GROUP,
+    KIND_INSTRUMENT_ASSETS,
+)
 from matchengine.exchange.money_codec import (
     MoneyOutcome,
     unpack_asset,
     unpack_bust,
     unpack_freeze,
     unpack_funding,
+    unpack_funding_group,
     unpack_naming,
 )
 from matchengine.exchange.types import Reason
@@ -35,9 +43,11 @@ _UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
     KIND_FUNDING: unpack_funding,
     KIND_BUST: unpack_bust,
     KIND_FREEZE: unpack_freeze,
+    KIND_FUNDING_GROUP: unpack_funding_group,
 }
-#: Requests, and balances, between two pauses.
-_REQUESTS_PER_STEP: Final = 128
+#: The levels of the kinds that came after ``BALANCES``.
+_LEVELS: Final = {KIND_FREEZE: levels.FREEZES, KIND_FUNDING_GROUP: levels.FUNDING_GROUPS}
+#: Balances between two pauses.
 _BALANCES_PER_STEP: Final = 8192
 
 
@@ -71,13 +81,13 @@ class Treasury:
         run_ahead: RunAhead,
     ) -> Generator[None, None, list[MoneyOutcome] | None]:
         """Execute what follows the header of a batch, in pieces; None, and no change, if it is malformed."""
-        if kind == KIND_FREEZE and bookings.level < levels.FREEZES:
+        if bookings.level < _LEVELS.get(kind, levels.BALANCES):
             return None
         try:
             requests = _UNPACK[kind](body)
         except ValueError:
             return None
-        if count != (len(requests) if kind == KIND_FUNDING else 1):
+        if count != (len(requests) if kind in (KIND_FUNDING, KIND_FUNDING_GROUP) else 1):
             return None
         if not _instruments_in(kind, requests).isdisjoint(contracts):
             return [MoneyOutcome(Reason.NOT_FOR_CONTRACTS)]
@@ -94,12 +104,8 @@ class Treasury:
         if kind == KIND_FREEZE:
             account, is_frozen = requests
             return [self.freezes.execute(account, is_frozen=is_frozen)]
-        outcomes = []
-        for position, request in enumerate(requests):
-            if position and not position % _REQUESTS_PER_STEP:
-                yield
-            outcomes.append(self.funding.execute(request, position, bookings))
-        return outcomes
+        execute = self.funding.execute_group if kind == KIND_FUNDING_GROUP else self.funding.execute_each
+        return (yield from execute(requests, bookings))
 
     def freeze(self, level: int) -> Iterator[bytes]:
         """The present state, as snapshots have it, in chunks that any thread may read."""

@@ -651,7 +651,8 @@ class Reason(IntEnum):
     STOP_PRICE_REACHED = 95
     #: The last price is not between the prices of two OCO legs.
     INVALID_LEG_PRICES = 96
-    #: The order that a linked command depends on is not open.
+    #: The order that a linked command depends on is not open, or another funding of an all-or-nothing group was
+    #: refused.
     NOT_ATTEMPTED = 97
     #: The account has as many open orders in the instrument as the conditions allow.
     MAX_ORDERS_REACHED = 98

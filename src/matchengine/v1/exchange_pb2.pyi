@@ -885,16 +885,40 @@ class AddInstrumentRequest(_message.Message):
     def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ...) -> None: ...
 
 class AddInstrumentResponse(_message.Message):
-    __slots__ = ("sequence", "status", "instrument", "reason")
+    __slots__ = ("sequence", "status", "instrument", "reason", "text", "repeated")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     instrument: int
     reason: str
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., instrument: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    text: str
+    repeated: bool
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., instrument: _Optional[int] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ..., repeated: _Optional[bool] = ...) -> None: ...
+
+class AddSpotInstrumentRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "tick_size", "lot_size", "assets", "relist")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    TICK_SIZE_FIELD_NUMBER: _ClassVar[int]
+    LOT_SIZE_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
+    RELIST_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    symbol: str
+    tick_size: str
+    lot_size: str
+    assets: InstrumentAssets
+    relist: bool
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., relist: _Optional[bool] = ...) -> None: ...
 
 class DelistInstrumentRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "symbol")

@@ -51,6 +51,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
                 _registered_method=True)
+        self.AddSpotInstrument = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/AddSpotInstrument',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
+                _registered_method=True)
         self.ChangeInstrument = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/ChangeInstrument',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.SerializeToString,
@@ -101,6 +106,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
                 _registered_method=True)
+        self.FundAllOrNothing = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/FundAllOrNothing',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+                _registered_method=True)
         self.Bust = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/Bust',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
@@ -134,6 +144,13 @@ class OrderEntryServicer:
 
     def AddInstrument(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AddSpotInstrument(self, request, context):
+        """AddInstrument and SetAssets in one step, from feature level x.12 on. It is safe to repeat.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -211,6 +228,13 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def FundAllOrNothing(self, request, context):
+        """If one funding is refused, the others get NOT_ATTEMPTED and nothing moves; from feature level x.12 on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Bust(self, request, context):
         """Books the opposite of a trade, fees included, once.
         """
@@ -241,6 +265,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
             'AddInstrument': grpc.unary_unary_rpc_method_handler(
                     servicer.AddInstrument,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.SerializeToString,
+            ),
+            'AddSpotInstrument': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddSpotInstrument,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.SerializeToString,
             ),
             'ChangeInstrument': grpc.unary_unary_rpc_method_handler(
@@ -290,6 +319,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
             ),
             'Fund': grpc.unary_unary_rpc_method_handler(
                     servicer.Fund,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
+            ),
+            'FundAllOrNothing': grpc.unary_unary_rpc_method_handler(
+                    servicer.FundAllOrNothing,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
             ),
@@ -386,6 +420,33 @@ class OrderEntry:
             target,
             '/matchengine.v1.OrderEntry/AddInstrument',
             matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AddSpotInstrument(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/AddSpotInstrument',
+            matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
             options,
             channel_credentials,
@@ -655,6 +716,33 @@ class OrderEntry:
             request,
             target,
             '/matchengine.v1.OrderEntry/Fund',
+            matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FundAllOrNothing(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/FundAllOrNothing',
             matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
             options,

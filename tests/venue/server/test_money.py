@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import aclosing, asynccontextmanager
 
 import grpc
@@ -401,3 +402,38 @@ async def test_below_its_level_money_is_refused_and_nobody_has_any(serving, make
             await client.freeze(1)
         (order,) = await client.market_order("ACME", SELL, "1", cl_ord_id=1, stop_price="12", take_profit=True)
         assert (order.reason, await reader.assets(), await owned(reader, 1)) == ("UNKNOWN_COMMAND", [], {})
+
+
+# --- calls that a backend repeats ----------------------------------------------------------
+
+
+async def test_a_refused_payment_issues_no_shares(venue):
+    async with venue() as (_, buyer, _, reader):
+        shares = fundings.deposit(BUYER, "ACME", "5")
+        with pytest.raises(FundingError, match="INSUFFICIENT_FUNDS: account 1 needs 2001"):
+            await buyer.fund([shares, fundings.transfer(BUYER, SELLER, "USD", "2001")], all_or_nothing=True)
+        with pytest.raises(RefusedError, match="cannot be all or nothing"):
+            await buyer.fund([shares, fundings.post_withdrawal("bank", 1)], all_or_nothing=True)
+        with pytest.raises(RefusedError, match="to every instruction of a group"):
+            await buyer.fund([shares, fundings.deposit(1, "USD", "1", source="bank", number=1)], all_or_nothing=True)
+        with pytest.raises(ValueError, match="1001 are more than the 1000"):
+            await buyer.fund(1001 * [shares], all_or_nothing=True)
+        await buyer.fund([shares, fundings.transfer(BUYER, SELLER, "USD", "1999")], all_or_nothing=True)
+        assert await owned(reader, BUYER) == {"ACME": ("5", "0"), "USD": ("1.00", "0.00")}
+
+
+async def test_two_workers_open_and_delist_a_market_and_a_late_retry_does_not_reopen_it(venue):
+    def add(client, tick="0.01", **more):
+        return client.add_instrument("NEW", tick, "1", base="ACME", quote="USD", **more)
+
+    async with venue() as (_, buyer, seller, reader):
+        assert "tick times lot, 0.001" in (await add(buyer, "0.001")).text
+        opened = await asyncio.gather(add(buyer), add(seller))
+        assert {(each.instrument, each.reason, each.repeated) for each in opened} == {(2, "", False), (2, "", True)}
+        assert (await seller.new_order("NEW", BUY, "1", "1", cl_ord_id=1))[0].reason == "INSUFFICIENT_FUNDS"
+        assert not (await buyer.new_order("NEW", BUY, "1", "1", cl_ord_id=1))[0].reason
+        ended = await asyncio.gather(*(each.delist_instrument("NEW", cancel_orders=True) for each in (buyer, seller)))
+        assert {(each.reason, each.repeated) for each in ended} == {("", False), ("", True)}
+        assert await owned(reader, BUYER) == {"USD": ("2000.00", "0.00")}
+        assert (await add(buyer)).reason == "INSTRUMENT_DELISTED"
+        assert (await add(buyer, relist=True)).instrument == 3

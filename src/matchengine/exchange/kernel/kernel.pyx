@@ -241,6 +241,13 @@ cdef class Kernel:
     def has_room_for(self, uint32_t account):
         return not check.is_one_too_many(&self.state, names.find_account(&self.state, account))
 
+    def has_room_for_all(self, accounts):
+        new = 0
+        for account in accounts:
+            if not account_at(&self.state, names.find_account(&self.state, account)).rank:
+                new += 1
+        return not new or self.state.listed_accounts + new <= MAX_ACCOUNTS
+
     def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, exact_fee, quote_fee):
         cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)
         if slot:

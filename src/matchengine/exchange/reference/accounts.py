@@ -75,6 +75,11 @@ class Accounts:
             return account not in self.excess
         return len(self.sequences) < MAX_ACCOUNTS
 
+    def has_room_for_all(self, accounts: set[int]) -> bool:
+        """Whether the new ones among these accounts can all be among the first MAX_ACCOUNTS."""
+        new = sum(account not in self.sequences for account in accounts)
+        return not new or len(self.sequences) + new <= MAX_ACCOUNTS
+
     def next_sequence(self, account: int) -> int:
         """Count a report of an account."""
         self.admit(account)

@@ -199,6 +199,9 @@ class ReferenceBooks:
     def has_room_for(self, account: int) -> bool:
         return self.state.accounts.has_room_for(account)
 
+    def has_room_for_all(self, accounts: set[int]) -> bool:
+        return self.state.accounts.has_room_for_all(accounts)
+
     def unbook(
         self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
     ) -> None:

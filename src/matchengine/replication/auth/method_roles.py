@@ -63,10 +63,10 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _TRADER: "Submit",
         # Every client with a session keeps this stream open; the service refuses each batch of a funder.
         _EITHER: "Stream",
-        _FUNDER: "Fund Bust",
+        _FUNDER: "Fund FundAllOrNothing Bust",
         _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
-        "ChangeGatewaySessions AddAsset SetAssets",
+        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument",
     },
     "matchengine.v1.TradingTime": {
         _VIEWER: "Calendars ExchangeTime",

@@ -23,6 +23,7 @@ from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, unpack_list
 from matchengine.exchange.grants import unpack_grants
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.movements import movements
+from matchengine.exchange.spot_listing import unpack_spot_listing
 from matchengine.exchange.types import (
     OPERATOR_FUTURES_COMMANDS,
     CommandType,
@@ -161,26 +162,15 @@ class CommandWords:
             case layout.KIND_CONTRACT if listing := unpack_listing(body):
                 definition, _ = listing
                 yield _listing(command[: codec.BATCH_HEADER_BYTES] + definition, "contract")
+            case layout.KIND_SPOT_LISTING if spot := unpack_spot_listing(body):
+                listed = _listing(command[: codec.BATCH_HEADER_BYTES] + spot.definition, "instrument")
+                yield f"{listed}, to {self._trading(spot.naming)}"
             case layout.KIND_RULES if len(body) == count * codec.COMMAND_BYTES:
                 yield from self._settings([*codec.unpack_commands(body)])
             case layout.KIND_GRANTS if grants := unpack_grants(command, count):
                 yield _grant(*grants)
-            case layout.KIND_ASSET:
-                symbol, decimals = money_codec.unpack_asset(body)
-                yield f"add asset {symbol} with {decimals} decimals"
-            case layout.KIND_INSTRUMENT_ASSETS:
-                named_assets = money_codec.unpack_naming(body)
-                base = self._asset(named_assets.base)
-                quote = self._asset(named_assets.quote)
-                symbol = self._symbol(named_assets.instrument)
-                yield f"let {symbol} trade {base} for {quote}, with fees to account {named_assets.fee_account}"
-            case layout.KIND_FUNDING:
-                yield from self._fundings(money_codec.unpack_funding(body))
-            case layout.KIND_BUST:
-                yield from self._bust(*money_codec.unpack_bust(body))
-            case layout.KIND_FREEZE:
-                account, is_frozen = money_codec.unpack_freeze(body)
-                yield f"{'freeze' if is_frozen else 'unfreeze'} account {account}"
+            case _ if kind in layout.MONEY_KINDS:
+                yield from self._money_texts(kind, body)
             case layout.KIND_CALENDAR if len(body) >= _CALENDAR_HEADER_BYTES:
                 yield from _calendar(body, count)
             case layout.KIND_TIME:
@@ -258,6 +248,27 @@ class CommandWords:
         return _Setting(prefix, f"mark {mark}")
 
     # --- money -----------------------------------------------------------------------------
+
+    def _money_texts(self, kind: int, body: bytes) -> Iterator[str]:
+        match kind:
+            case layout.KIND_ASSET:
+                symbol, decimals = money_codec.unpack_asset(body)
+                yield f"add asset {symbol} with {decimals} decimals"
+            case layout.KIND_INSTRUMENT_ASSETS:
+                naming = money_codec.unpack_naming(body)
+                yield f"let {self._symbol(naming.instrument)} {self._trading(naming)}"
+            case layout.KIND_FUNDING | layout.KIND_FUNDING_GROUP:
+                yield from self._fundings(money_codec.unpack_funding(body))
+            case layout.KIND_BUST:
+                yield from self._bust(*money_codec.unpack_bust(body))
+            case layout.KIND_FREEZE:
+                account, is_frozen = money_codec.unpack_freeze(body)
+                yield f"{'freeze' if is_frozen else 'unfreeze'} account {account}"
+
+    def _trading(self, naming: money_codec.AssetNaming) -> str:
+        base = self._asset(naming.base)
+        quote = self._asset(naming.quote)
+        return f"trade {base} for {quote}, with fees to account {naming.fee_account}"
 
     def _fundings(self, requests: Sequence[money_codec.FundingRequest]) -> Iterator[str]:
         rows = [row for report in self._full_reports() for row in movements(report)]

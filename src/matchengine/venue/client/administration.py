@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import date
 from typing import Any, Final, Literal, Unpack
 
 import grpc
 
-from matchengine.errors import FundingError, RefusedError, UnknownOutcomeError
+from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import Reason
@@ -38,9 +39,35 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
     # --- instruments -----------------------------------------------------------------------
 
-    async def add_instrument(self, symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentResponse:
-        """Create an instrument and return the response, whose ``reason`` is set if the exchange refused."""
-        return await self._define("AddInstrument", _definition(symbol, tick_size, lot_size))
+    async def add_instrument(
+        self,
+        symbol: str,
+        tick_size: str,
+        lot_size: str,
+        *,
+        base: str = "",
+        quote: str = "",
+        fee_account: int = 0,
+        fee_mode: Literal["quote", "received"] = "quote",
+        max_fee: int = 0,
+        relist: bool = False,
+    ) -> pb.AddInstrumentResponse:
+        """Create an instrument and return the response, whose ``reason`` is set if the exchange refused.
+
+        With ``base`` and ``quote``, the instrument has its assets from the start; :meth:`set_assets` describes them and
+        the fee arguments.  Such a call is safe to repeat: ``repeated`` is set if the instrument is listed on these
+        terms, and a delisted symbol is refused unless you pass ``relist``.  Raises RefusedError for an invalid value.
+        """
+        plain = _definition(symbol, tick_size, lot_size)
+        assets = _assets(base, quote, fee_account, fee_mode, max_fee)
+        if assets == pb.InstrumentAssets():
+            return await self._define("AddInstrument", plain)
+        if not (base and quote):
+            raise ValueError(f"base and quote: {base!r} and {quote!r} are not two assets; give both")
+        request = pb.AddSpotInstrumentRequest(
+            symbol=symbol, tick_size=plain.tick_size, lot_size=plain.lot_size, assets=assets, relist=relist
+        )
+        return await self._define("AddSpotInstrument", request)
 
     async def change_instrument(self, symbol: str, tick_size: str = "", lot_size: str = "") -> pb.AddInstrumentResponse:
         """Change the tick size, lot size or both of an instrument without open orders.
@@ -50,12 +77,27 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """
         return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
 
-    async def delist_instrument(self, symbol: str) -> pb.AddInstrumentResponse:
-        """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused."""
-        return await self._define("DelistInstrument", pb.DelistInstrumentRequest(symbol=symbol))
+    async def delist_instrument(self, symbol: str, *, cancel_orders: bool = False) -> pb.AddInstrumentResponse:
+        """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused.
+
+        ``cancel_orders`` first halts the instrument and cancels its orders.  Such a call is safe to repeat after a
+        crash at any step: if the instrument is delisted already, ``repeated`` is set instead of ``reason``.
+        """
+        response = await self._define("DelistInstrument", pb.DelistInstrumentRequest(symbol=symbol))
+        if not cancel_orders:
+            return response
+        if response.reason == Reason.ORDERS_ARE_OPEN.name:
+            # Another worker may have delisted it meanwhile.  The next response says so, or that orders are still open.
+            with suppress(RefusedError):
+                await self.set_rules(symbol, phase=pb.PHASE_HALTED, cancel_orders=True)
+            response = await self.delist_instrument(symbol)
+        if response.reason == Reason.INSTRUMENT_DELISTED.name:
+            response.reason = ""
+            response.repeated = True
+        return response
 
     async def _define(
-        self, method: str, request: pb.AddInstrumentRequest | pb.DelistInstrumentRequest
+        self, method: str, request: pb.AddInstrumentRequest | pb.AddSpotInstrumentRequest | pb.DelistInstrumentRequest
     ) -> pb.AddInstrumentResponse:
         response: pb.AddInstrumentResponse = await self._unary_call(
             method, request, f"this may still happen to {request.symbol}"
@@ -103,6 +145,10 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
                 response = await self._unary_call("SetManyLimits", request, "any of the limits may be set")
             except RefusedError as error:
                 raise type(error)(f"{error}; {made} changes were made") from None
+            except NotSentError:
+                if not made:
+                    raise
+                raise UnknownOutcomeError(f"{made} changes were made, and the others were not sent in time") from None
             made += len(request.changes) - len(response.reasons)
             if response.reasons:
                 first, reason = min(response.reasons.items())
@@ -154,15 +200,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         ``max_fee`` millionths, or in the asset received.  Raises RefusedError for an invalid value, or if the
         instrument has open orders.
         """
-        if fee_mode not in _FEE_MODES:
-            raise ValueError(f"fee_mode: {fee_mode!r} is neither 'quote' nor 'received'")
-        assets = pb.InstrumentAssets(
-            base=base,
-            quote=quote,
-            fee_mode=_FEE_MODES[fee_mode],
-            max_fee=whole_number("max_fee", max_fee),
-            fee_account=whole_number("fee_account", fee_account),
-        )
+        assets = _assets(base, quote, fee_account, fee_mode, max_fee)
         request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
         _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
 
@@ -197,19 +235,29 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Cancel a withdrawal, which unlocks its funds.  Returns and raises like :meth:`deposit`."""
         return await self._fund_one(fundings.void_withdrawal(source, number))
 
-    async def fund(self, instructions: Iterable[pb.Funding]) -> list[pb.FundingOutcome]:
+    async def fund(
+        self, instructions: Iterable[pb.Funding], *, all_or_nothing: bool = False
+    ) -> list[pb.FundingOutcome]:
         """Execute instructions built with ``matchengine.fundings``, in order and once each; return their outcomes.
 
         They are sent in batches of 1,000.  If the exchange refuses some, it still executes the others, and the call
         raises FundingError with all outcomes.  A malformed instruction raises RefusedError; neither its batch nor later
         batches are executed.
+
+        With ``all_or_nothing``, up to 1,000 deposits, transfers and withdrawals form a group.  If the exchange refuses
+        one of them, nothing moves, and the others have the reason NOT_ATTEMPTED.
         """
         waiting = list(instructions)
+        if all_or_nothing and len(waiting) > MAX_FUNDINGS:
+            raise ValueError(
+                f"instructions: {len(waiting)} are more than the {MAX_FUNDINGS} of an all-or-nothing group"
+            )
+        method = "FundAllOrNothing" if all_or_nothing else "Fund"
         outcomes: list[pb.FundingOutcome] = []
         for start in range(0, len(waiting), MAX_FUNDINGS):
             request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
             try:
-                outcomes += (await self._unary_call("Fund", request, _timeout_hint_for(request))).outcomes
+                outcomes += (await self._unary_call(method, request, _timeout_hint_for(request))).outcomes
             except RefusedError as error:
                 if not start:
                     raise
@@ -217,6 +265,10 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
                 if any(each.reason for each in outcomes):
                     before += f", except for {FundingError(outcomes)}"
                 raise type(error)(f"{error} (counted from {start}; {before})") from None
+            except NotSentError:
+                if not start:
+                    raise
+                raise UnknownOutcomeError(f"only the first {start} instructions were sent in time") from None
         if any(each.reason for each in outcomes):
             raise FundingError(outcomes)
         return outcomes
@@ -313,8 +365,11 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
         """
+        is_sent = False
 
         async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
+            nonlocal is_sent
+            is_sent = True
             request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
             try:
                 return await getattr(stub(channel), method)(request)
@@ -329,7 +384,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
             async with asyncio.timeout(self.timeout_s):
                 return await self.session.alone(call)
         except TimeoutError:
-            raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {timeout_hint}") from None
+            raise self._no_answer(is_sent=is_sent, hint=timeout_hint) from None
 
 
 def _timeout_hint_for(request: pb.FundRequest) -> str:
@@ -347,6 +402,18 @@ def _texts(field: str, values: Sequence[object]) -> list[str]:
     if isinstance(values, str):
         raise TypeError(f"{field}: {values!r:.60} is a single string; pass a list")
     return [*map(str, values)]
+
+
+def _assets(base: str, quote: str, fee_account: int, fee_mode: str, max_fee: int) -> pb.InstrumentAssets:
+    if fee_mode not in _FEE_MODES:
+        raise ValueError(f"fee_mode: {fee_mode!r} is neither 'quote' nor 'received'")
+    return pb.InstrumentAssets(
+        base=base,
+        quote=quote,
+        fee_mode=_FEE_MODES[fee_mode],
+        max_fee=whole_number("max_fee", max_fee),
+        fee_account=whole_number("fee_account", fee_account),
+    )
 
 
 def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:

@@ -16,7 +16,8 @@ from matchengine.exchange.freezes import MAX_FREEZES
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.funding import AUTO_SOURCE
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_DECIMALS
-from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, MoneyOutcome
+from matchengine.exchange.money_codec import ENDINGS, MAX_NAME_BYTES, AssetNaming, FundingRequest, MoneyOutcome
+from matchengine.exchange.spot_listing import SpotListing
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKind, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.v1 import exchange_pb2 as pb
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
     from matchengine.venue.journal.view import JournalView
 
 _DONE: Final = ("", "")
-_ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
 
 #: The rule behind each refusal; the names in braces are those that :func:`explain` gets.
 _RULES: Final = {
@@ -62,6 +62,7 @@ _RULES: Final = {
     Reason.DONE_BEFORE: (
         "number {number} of source {source} was used long ago, and nothing has moved now; see the journal"
     ),
+    Reason.NOT_ATTEMPTED: "another instruction of the group was refused",
     Reason.TOO_MANY_WITHDRAWALS: "as many withdrawals are open as there can be; post or void some",
     Reason.UNKNOWN_WITHDRAWAL: "source {source} has no open withdrawal with the number {number}",
     Reason.WITHDRAWAL_ENDED: "withdrawal {number} of source {source} has been {other_ending} already",
@@ -116,6 +117,15 @@ def explain_asset(engine: MatchingEngine, request: pb.AddAssetRequest, outcome: 
 
 def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> bytes:
     """The batch that names the assets of an instrument."""
+    return money_codec.pack_naming(_parse_naming(engine, instrument, assets))
+
+
+def pack_spot_listing(engine: MatchingEngine, instrument: Instrument, request: pb.AddSpotInstrumentRequest) -> bytes:
+    """The batch that lists an instrument with its assets."""
+    return SpotListing(instrument.pack(), _parse_naming(engine, instrument, request.assets), request.relist).pack()
+
+
+def _parse_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> AssetNaming:
     base, quote = find_asset(engine, "base", assets.base), find_asset(engine, "quote", assets.quote)
     if base == quote:
         raise InvalidArgumentError(f"quote: {quote.symbol} is the base as well; an instrument has two assets")
@@ -124,8 +134,7 @@ def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.Instr
     if assets.max_fee > WHOLE_RATE:
         raise InvalidArgumentError(f"max_fee: {assets.max_fee} millionths are more than the whole amount")
     is_received = assets.fee_mode == pb.FEE_MODE_RECEIVED
-    naming = AssetNaming(instrument.number, base.number, quote.number, assets.fee_account, assets.max_fee, is_received)
-    return money_codec.pack_naming(naming)
+    return AssetNaming(instrument.number, base.number, quote.number, assets.fee_account, assets.max_fee, is_received)
 
 
 def explain_naming(
@@ -153,17 +162,31 @@ def parse_fundings(engine: MatchingEngine, fundings: Sequence[pb.Funding]) -> li
     return requests
 
 
+def check_group(requests: Sequence[FundingRequest]) -> None:
+    """Raise InvalidArgumentError unless the requests can be all or nothing."""
+    for position, request in enumerate(requests):
+        if request.kind in ENDINGS:
+            raise InvalidArgumentError(
+                f"funding {position}: kind: posting or voiding a withdrawal cannot be all or nothing; send it by itself"
+            )
+        if bool(request.number) != bool(requests[0].number):
+            raise InvalidArgumentError(
+                f"funding {position}: number: {request.number} follows {requests[0].number}; "
+                "give a source and a number to every instruction of a group, or to none"
+            )
+
+
 def _parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest:
     kind, source, number = int(funding.kind), funding.source, funding.number
     if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
         raise InvalidArgumentError(f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
-    if source or number or kind in _ENDINGS:
+    if source or number or kind in ENDINGS:
         check_name("source", source, MAX_NAME_BYTES)
         if not number:
             raise InvalidArgumentError(
                 f"number: 0 is not from 1 on; source {source} needs the number of the instruction"
             )
-    if kind in _ENDINGS:
+    if kind in ENDINGS:
         return FundingRequest(kind, source, number)
     if source == AUTO_SOURCE:
         raise InvalidArgumentError(f"source: {source} is numbered by the exchange; choose another name")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, cast
 from matchengine.exchange.bounds import RULE_UNITS, RULES
 from matchengine.exchange.codec import CommandRecord, Definition, pack_batch, pack_definition, pack_setting
 from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
+from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import KIND_RULES, MAX_DECIMALS, MAX_SYMBOL_BYTES
 from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.types import MAX_INT64, MAX_RANGES, WHOLE_RATE, CommandType, Listing, Phase, Reason, Rule
@@ -15,7 +16,6 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.typed_values import TypedValues, check_name
 
 if TYPE_CHECKING:
-    from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import InstrumentAssets
 
@@ -132,10 +132,17 @@ def pack_instrument(symbol: str, tick_size: str, lot_size: str, listing: Listing
 
     Raises InvalidArgumentError for values that do not fit the record.
     """
+    parsed = parse_instrument(symbol, tick_size, lot_size)
+    decimals = parsed.price_decimals, parsed.quantity_decimals
+    return pack_definition(Definition(symbol.encode(), *decimals, parsed.tick_size, parsed.lot_size, listing))
+
+
+def parse_instrument(symbol: str, tick_size: str, lot_size: str) -> Instrument:
+    """An instrument that has no number yet; raises like :func:`pack_instrument`."""
     check_name("symbol", symbol, MAX_SYMBOL_BYTES)
     tick, price_decimals = parse_step("tick_size", tick_size)
     lot, quantity_decimals = parse_step("lot_size", lot_size)
-    return pack_definition(Definition(symbol.encode(), price_decimals, quantity_decimals, tick, lot, listing))
+    return Instrument(0, symbol, price_decimals, quantity_decimals, tick, lot)
 
 
 def parse_step(field: str, text: str) -> tuple[int, int]:

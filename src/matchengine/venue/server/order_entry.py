@@ -31,8 +31,16 @@ from matchengine.exchange.codec import (
     unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import KIND_INSTRUMENT, KIND_SESSIONS
-from matchengine.exchange.levels import BALANCES, FREEZES, OPERATOR_CANCEL, RELISTING, RULES_AND_LIMITS
+from matchengine.exchange.layout import KIND_SESSIONS
+from matchengine.exchange.levels import (
+    BALANCES,
+    FREEZES,
+    FUNDING_GROUPS,
+    LISTING_WITH_ASSETS,
+    OPERATOR_CANCEL,
+    RELISTING,
+    RULES_AND_LIMITS,
+)
 from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_funding, unpack_outcomes
 from matchengine.exchange.types import ExecType, Listing, Reason
 from matchengine.replication.admission.caller import CALLER
@@ -65,6 +73,7 @@ from matchengine.venue.server.instrument_rules import (
     needed_levels,
     pack_instrument,
     pack_rules,
+    parse_instrument,
 )
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
@@ -305,6 +314,21 @@ class OrderEntryService(OrderEntryServicer):
         return await self._define(request, pack_instrument(request.symbol, request.tick_size, request.lot_size))
 
     @unary
+    async def AddSpotInstrument(self, request: pb.AddSpotInstrumentRequest) -> pb.AddInstrumentResponse:
+        """List an instrument with its assets."""
+        await self._prepare(request, "listing an instrument with its assets", machine=LISTING_WITH_ASSETS)
+        engine = engine_of(self._node)
+        instrument = parse_instrument(request.symbol, request.tick_size, request.lot_size)
+        response = await self._define(request, funding.pack_spot_listing(engine, instrument, request))
+        if response.instrument and response.reason:
+            response.reason = ""
+            response.repeated = True
+        elif response.reason in (Reason.UNITS_DO_NOT_FIT.name, Reason.TOO_MANY_ACCOUNTS.name):
+            outcome = MoneyOutcome(Reason[response.reason])
+            _, response.text = funding.explain_naming(engine, instrument, request.assets, outcome)
+        return response
+
+    @unary
     async def ChangeInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
         """Give an instrument another tick and lot size."""
         await self._prepare(request, "changes of instruments", machine=RELISTING)
@@ -322,7 +346,7 @@ class OrderEntryService(OrderEntryServicer):
 
     async def _define(self, request: NumberedRequest, packed: bytes) -> pb.AddInstrumentResponse:
         response = pb.AddInstrumentResponse()
-        if listed := await execute(self._requests, request, packed, response, KIND_INSTRUMENT):
+        if listed := await execute(self._requests, request, packed, response, batch_header(packed).kind):
             response.instrument, reason = unpack_listed(whole(listed))
             response.reason = reason_name(reason)
         return response
@@ -398,9 +422,20 @@ class OrderEntryService(OrderEntryServicer):
     async def Fund(self, request: pb.FundRequest) -> pb.FundResponse:
         """Deposit, transfer and withdraw."""
         await self._prepare(request, "deposits, transfers and withdrawals", machine=BALANCES)
+        return await self._fund(request, all_or_nothing=False)
+
+    @unary
+    async def FundAllOrNothing(self, request: pb.FundRequest) -> pb.FundResponse:
+        """Execute all of the fundings, or none."""
+        await self._prepare(request, "all-or-nothing fundings", machine=FUNDING_GROUPS)
+        return await self._fund(request, all_or_nothing=True)
+
+    async def _fund(self, request: pb.FundRequest, *, all_or_nothing: bool) -> pb.FundResponse:
         engine, response = engine_of(self._node), pb.FundResponse()
         requests = funding.parse_fundings(engine, request.fundings)
-        outcomes = await self._move(request, pack_funding(requests), response)
+        if all_or_nothing:
+            funding.check_group(requests)
+        outcomes = await self._move(request, pack_funding(requests, all_or_nothing=all_or_nothing), response)
         response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
         return response
 
