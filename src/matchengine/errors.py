@@ -35,7 +35,7 @@ class UnknownOutcomeError(MatchEngineError):
 
 
 class NotSentError(UnknownOutcomeError):
-    """The call timed out before its command left the client, so this call has no effect.
+    """The call timed out before its command left the client, so that command has no effect.
 
     It derives from UnknownOutcomeError so that one handler catches every timeout.
     """

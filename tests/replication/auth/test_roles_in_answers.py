@@ -199,6 +199,22 @@ async def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_n
     assert ([report.exec_type for report in answer.reports], secrets_in(answer)) == (["0", "F"], set())
 
 
+async def test_another_identity_can_neither_use_up_a_request_id_nor_read_its_reports(certificates, tmp_path):
+    def buy(client):
+        return client.new_order("ACME", BUY, "1", "1", cl_ord_id=1, request_id="easy to guess")
+
+    async with (
+        secret_market(certificates, tmp_path) as market,
+        market.client("tom") as tom,
+        market.client("eve") as eve,
+    ):
+        eve.channels.identity = tom.channels.identity
+        refused = await buy(eve)
+        accepted = await buy(tom)
+        assert [report.reason for report in refused + accepted] == ["ACCOUNT_NOT_GRANTED", ""]
+        assert (await buy(eve), await buy(tom)) == (refused, accepted)
+
+
 async def test_a_resumed_answer_goes_on_where_it_was_although_the_grants_have_changed(certificates, tmp_path):
     async with (
         secret_market(certificates, tmp_path) as market,

@@ -168,13 +168,18 @@ _ENDINGS: Final[dict[SessionStatus, tuple[type[MatchEngineError], str]]] = {
 }
 
 
+def ending_of(status: int) -> MatchEngineError:
+    """The error for a status which says that the cluster no longer has the session."""
+    kind, text = _ENDINGS[SessionStatus(status)]
+    error = kind(text)
+    if isinstance(error, SessionClosedError):
+        error.is_by_operator = status == SessionStatus.ENDED_BY_OPERATOR
+    return error
+
+
 def _refusal(sequence: int, status: int) -> MatchEngineError | MovedError:
     if status in _ENDINGS:
-        kind, text = _ENDINGS[SessionStatus(status)]
-        error = kind(text)
-        if isinstance(error, SessionClosedError):
-            error.is_by_operator = status == SessionStatus.ENDED_BY_OPERATOR
-        return error
+        return ending_of(status)
     if status in (SessionStatus.SESSION_FULL, SessionStatus.SEQUENCE_GAP):
         # Full: the next attempt has newer acknowledgements.  Gap: the command followed a refused one.
         return MovedError()

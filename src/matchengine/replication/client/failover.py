@@ -28,6 +28,7 @@ from matchengine.replication.client.command_queue import (
     ProgressTimeout,
     Suspicion,
     check_status,
+    ending_of,
     status_name,
 )
 from matchengine.replication.client.contracts import (
@@ -197,6 +198,8 @@ class SessionDriver(Generic[C, T]):
                 self.end(SessionRefusedError(f"session: {result.text}"))
         elif result.status == SessionStatus.ID_TAKEN:
             self._search_again("")
+        elif result.status == SessionStatus.ENDED_BY_OPERATOR:  # the session that this one was to replace
+            self.end(ending_of(result.status))
         elif result.status != SessionStatus.OK:
             self.end(SessionRefusedError(f"session: {result.detail or status_name(result.status)}"))
         else:

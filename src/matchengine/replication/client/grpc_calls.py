@@ -213,6 +213,8 @@ class SessionCalls(Calls):
         self._name = name
         #: Why the last attempt to open a session has failed, if the node has said it.
         self.open_failure = ""
+        #: The id of a session that has to be closed before the next one is opened, or 0.
+        self.replaced_id = 0
         #: The calls that open a session.  They outlive :meth:`cancel`, because only their answer has the id to close.
         self._openings: list[asyncio.Task[Opened | CallFailure]] = []
 
@@ -247,11 +249,23 @@ class SessionCalls(Calls):
     async def _open(self, address: str) -> Opened | CallFailure:
         stub, request = SessionsStub(self.channels.get(address)), pb.OpenSessionRequest(client_name=self._name)
         try:
+            if self.replaced_id and await self._close_replaced(stub) == pb.SESSION_STATUS_ENDED_BY_OPERATOR:
+                return Opened(0, pb.SESSION_STATUS_ENDED_BY_OPERATOR, "")
             response = await stub.Open(request, timeout=self.timeout_s + ATTEMPT_S)
         except grpc.aio.AioRpcError as error:
             self.open_failure = failure_text(address, error)
             return failure(error)
         return Opened(response.session_id, response.status, response.detail)
+
+    async def _close_replaced(self, stub: Any) -> int:
+        """Close the old session, so that none of its commands can follow a newer one; returns its status before."""
+        session_id = self.replaced_id
+        timeout_s = self.timeout_s + ATTEMPT_S
+        status: int = (await stub.KeepAlive(pb.KeepAliveRequest(session_id=session_id), timeout=timeout_s)).status
+        if status == pb.SESSION_STATUS_OK:
+            await stub.Close(pb.CloseSessionRequest(session_id=session_id), timeout=timeout_s)
+        self._openings = [each for each in self._openings if _session_of(each) != session_id]
+        return status
 
     async def close_sessions(self, leader: str) -> None:
         """Close each session that was opened, also one whose answer came too late to be used."""
@@ -272,17 +286,6 @@ class SessionCalls(Calls):
             logger.warning(
                 "the session was not closed within %(timeout)g s; it will expire", {"timeout": self.timeout_s}
             )
-
-    def close_earlier_sessions(self, leader: str, session_id: int) -> None:
-        """Begin to close all sessions but this one, which would count against the limits until they expire."""
-
-        async def close(opening: asyncio.Task[Opened | CallFailure]) -> None:
-            if await self._close(leader, _session_of(opening)) and opening in self._openings:
-                self._openings.remove(opening)
-
-        for opening in self._openings:
-            if _session_of(opening) not in (0, session_id):
-                self.spawn(close(opening))
 
     async def _close(self, address: str, session_id: int) -> bool:
         """Whether the node has given a final answer."""

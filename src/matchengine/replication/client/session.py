@@ -275,6 +275,7 @@ class ClientSession(Generic[C, A]):
         if not (self.is_self_renewing and was_open and _allows_renewal(self._failure)):
             raise self._failure
         logger.warning("the session has ended, and a new one is opened: %(why)s", {"why": self._failure})
+        self._calls.replaced_id = self.session_id or self._calls.replaced_id
         self._begin_anew()
 
     async def _until_connected(self) -> None:
@@ -392,7 +393,6 @@ class ClientSession(Generic[C, A]):
 
     def session_opened(self) -> None:
         """The session has its id.  :meth:`open` returns when there is a stream as well."""
-        self._calls.close_earlier_sessions(self.leader, self.session_id)
 
     def session_over(self, error: MatchEngineError, tickets: list[_Ticket[A]]) -> None:
         """The session has ended; these commands have no answer."""
