@@ -46,8 +46,9 @@ class RefusedError(MatchEngineError):
 
 
 class FundingError(MatchEngineError):
-    """The exchange refused some deposits, transfers or withdrawals, and executed the rest of the call.
+    """The exchange refused some deposits, transfers or withdrawals.
 
+    It executed the rest of the call, unless that was all or nothing.
     ``outcomes`` contains a ``FundingOutcome`` for each instruction, and ``reason`` is the reason for the first refusal.
     """
 
@@ -55,6 +56,8 @@ class FundingError(MatchEngineError):
         super().__init__(outcomes)
         self.outcomes = outcomes
         self._refused = [each for each in outcomes if each.reason]
+        # The instruction that made a group fail comes first.
+        self._refused.sort(key=lambda each: each.reason == "NOT_ATTEMPTED")
         self.reason: str = self._refused[0].reason
 
     def __str__(self) -> str:
