@@ -58,8 +58,6 @@ class FundingError(MatchEngineError):
         self._refused = [each for each in outcomes if each.reason]
         # The instruction that made a group fail comes first.
         self._refused.sort(key=lambda each: each.reason == "NOT_ATTEMPTED")
-        # The instruction that made a group fail comes first.
-        self._refused.sort(key=lambda each: each.reason == "NOT_ATTEMPTED")
         self.reason: str = self._refused[0].reason
 
     def __str__(self) -> str:
