@@ -1840,15 +1840,33 @@ class FundingOutcome(_message.Message):
     repeated: bool
     def __init__(self, source: _Optional[str] = ..., number: _Optional[int] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ..., repeated: _Optional[bool] = ...) -> None: ...
 
+class FundWithOptionsRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "fundings", "all_or_nothing", "request_id")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    FUNDINGS_FIELD_NUMBER: _ClassVar[int]
+    ALL_OR_NOTHING_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    fundings: _containers.RepeatedCompositeFieldContainer[Funding]
+    all_or_nothing: bool
+    request_id: str
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., fundings: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., all_or_nothing: _Optional[bool] = ..., request_id: _Optional[str] = ...) -> None: ...
+
 class FundResponse(_message.Message):
-    __slots__ = ("sequence", "status", "outcomes")
+    __slots__ = ("sequence", "status", "outcomes", "request_id_reused")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_REUSED_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     outcomes: _containers.RepeatedCompositeFieldContainer[FundingOutcome]
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., outcomes: _Optional[_Iterable[_Union[FundingOutcome, _Mapping]]] = ...) -> None: ...
+    request_id_reused: bool
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., outcomes: _Optional[_Iterable[_Union[FundingOutcome, _Mapping]]] = ..., request_id_reused: _Optional[bool] = ...) -> None: ...
 
 class BustRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "trade_id", "covering_account")

@@ -106,9 +106,9 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
                 _registered_method=True)
-        self.FundAllOrNothing = channel.unary_unary(
-                '/matchengine.v1.OrderEntry/FundAllOrNothing',
-                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+        self.FundWithOptions = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/FundWithOptions',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
                 _registered_method=True)
         self.Bust = channel.unary_unary(
@@ -228,8 +228,8 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
-    def FundAllOrNothing(self, request, context):
-        """If one funding is refused, the others get NOT_ATTEMPTED and nothing moves; from feature level x.12 on.
+    def FundWithOptions(self, request, context):
+        """From feature level x.12 on. It is a call of its own, so that an older node cannot ignore the options.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -322,9 +322,9 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
             ),
-            'FundAllOrNothing': grpc.unary_unary_rpc_method_handler(
-                    servicer.FundAllOrNothing,
-                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundRequest.FromString,
+            'FundWithOptions': grpc.unary_unary_rpc_method_handler(
+                    servicer.FundWithOptions,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
             ),
             'Bust': grpc.unary_unary_rpc_method_handler(
@@ -729,7 +729,7 @@ class OrderEntry:
             _registered_method=True)
 
     @staticmethod
-    def FundAllOrNothing(request,
+    def FundWithOptions(request,
             target,
             options=(),
             channel_credentials=None,
@@ -742,8 +742,8 @@ class OrderEntry:
         return grpc.experimental.unary_unary(
             request,
             target,
-            '/matchengine.v1.OrderEntry/FundAllOrNothing',
-            matchengine_dot_v1_dot_exchange__pb2.FundRequest.SerializeToString,
+            '/matchengine.v1.OrderEntry/FundWithOptions',
+            matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
             options,
             channel_credentials,

@@ -190,8 +190,10 @@ async def test_a_funder_moves_money_and_a_trader_only_reads_its_own(certificates
     async with exchange.running(), exchange.client("ada") as ada, exchange.client("fay") as fay:
         await ada.add_asset("USD", 2)
         await ada.grant("tom", [(7, 7)])
-        await fay.deposit(7, "USD", "5")
-        await ada.deposit(7, "USD", "1")
+        await fay.deposit(7, "USD", "4")
+        # Each identity has request ids of its own.
+        for client in fay, fay, ada:
+            await client.deposit(7, "USD", "1", request_id="a")
         with pytest.raises(RefusedError, match="AddAsset needs the role admin; this is funder fay"):
             await fay.add_asset("EUR", 2)
         with pytest.raises(SessionRefusedError, match="orders need the role trader; this is funder fay"):

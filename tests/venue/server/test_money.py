@@ -13,7 +13,7 @@ from matchengine import BUY, SELL, FundingError, Levels, RefusedError, SessionRe
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
 from matchengine.exchange.types import MovementKind, Reason
 from matchengine.replication.contracts.backend import Failure
-from matchengine.service import exchange_services
+from matchengine.service import InvalidArgumentError, exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader, OrderWire
 from matchengine.venue.client.packed_pages import page_rows
@@ -420,6 +420,21 @@ async def test_a_refused_payment_issues_no_shares(venue):
             await buyer.fund(1001 * [shares], all_or_nothing=True)
         await buyer.fund([shares, fundings.transfer(BUYER, SELLER, "USD", "1999")], all_or_nothing=True)
         assert await owned(reader, BUYER) == {"ACME": ("5", "0"), "USD": ("1.00", "0.00")}
+
+
+async def test_two_workers_with_one_request_id_deposit_once(venue, monkeypatch):
+    async with venue() as (node, buyer, seller, reader):
+        # This backend stamps its entries by their index.
+        monkeypatch.setattr(node.group, "now_ns", lambda: node.machine.time)
+        one, other = await asyncio.gather(*(each.deposit(5, "USD", "7", request_id="a") for each in (buyer, seller)))
+        assert one == other
+        with pytest.raises(InvalidArgumentError, match="'a' was used for another command"):
+            await seller.fund(2 * [fundings.deposit(5, "USD", "8")], all_or_nothing=True, request_id="a")
+        with pytest.raises(RefusedError, match="request_id: '' is empty"):
+            await seller.deposit(5, "USD", "7", request_id="")
+        await seller.deposit(6, "USD", "3", request_id="a")
+        await seller.transfer(6, 5, "USD", "3", request_id="b")
+        assert await owned(reader, 5) == {"USD": ("10.00", "0.00")}
 
 
 async def test_two_workers_open_and_delist_a_market_and_a_late_retry_does_not_reopen_it(venue):

@@ -44,7 +44,7 @@ class RequestIds:
     async def execute(self, request_id: str, payload: bytes, normal_form: bytes) -> SessionAnswer:
         """The first answer to the caller's command with this id.  Equal commands have the same ``normal_form``."""
         name = key_name(caller_identity(), request_id)
-        checksum = zlib.crc32(normal_form) % _MILLISECOND_NS
+        checksum = checksum_of(normal_form)
         while (earlier := self._in_flight.get(name)) is not None:
             await asyncio.wait([earlier])
         # A task, because the command stays in flight if its caller gives up.
@@ -65,24 +65,36 @@ class RequestIds:
         first = self._machine.first_answer(name)
         if first is not None:
             return _repeated(request_id, first, checksum)
-        now_ns = max(self._node.group.now_ns(), self._machine.time)
-        self._require_recent_keys(now_ns)
-        made_ns = now_ns - now_ns % _MILLISECOND_NS + checksum
-        return await self._session.execute(payload, IdempotencyKey(name, made_ns))
+        return await self._session.execute(payload, new_key(self._node, name, checksum))
 
-    def _require_recent_keys(self, now_ns: int) -> None:
-        forgotten_ns = self._machine.forgotten_ns
-        wait_s = REMEMBERED_S - (now_ns - forgotten_ns) / 1e9
-        if forgotten_ns and wait_s > 0:
-            mebibytes = self._machine.limits.first_answers_bytes // 2**20
-            raise BusyError(
-                f"request_id: the ids and results of the last {REMEMBERED_S} s take more than {mebibytes} MiB, "
-                f"so this one may have been forgotten; try again in {wait_s:.0f} s"
-            )
+
+def checksum_of(command: bytes) -> int:
+    """The number by which a key tells its command from others."""
+    return zlib.crc32(command) % _MILLISECOND_NS
+
+
+def is_answer_to(first: FirstAnswer, checksum: int) -> bool:
+    """Whether the first command with a key had this checksum."""
+    return first.made_ns % _MILLISECOND_NS == checksum
+
+
+def new_key(node: RaftNode, name: bytes, checksum: int) -> IdempotencyKey:
+    """The key for an id that the leader does not know; raises BusyError if the id may have been displaced."""
+    machine = sessions_of(node)
+    now_ns = max(node.group.now_ns(), machine.time)
+    forgotten_ns = machine.forgotten_ns
+    wait_s = REMEMBERED_S - (now_ns - forgotten_ns) / 1e9
+    if forgotten_ns and wait_s > 0:
+        mebibytes = machine.limits.first_answers_bytes // 2**20
+        raise BusyError(
+            f"request_id: the ids and results of the last {REMEMBERED_S} s take more than {mebibytes} MiB, "
+            f"so this one may have been forgotten; try again in {wait_s:.0f} s"
+        )
+    return IdempotencyKey(name, now_ns - now_ns % _MILLISECOND_NS + checksum)
 
 
 def _repeated(request_id: str, first: FirstAnswer, checksum: int) -> SessionAnswer:
-    if first.made_ns % _MILLISECOND_NS != checksum:
+    if not is_answer_to(first, checksum):
         raise used_for_another(request_id)
     answer = decode_answer(first.answer)
     if answer.status is not SESSION_OK:

@@ -19,6 +19,7 @@ from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.session import SessionClient
+from matchengine.replication.ingress.request_ids import REMEMBERED_S, used_for_another
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
@@ -205,27 +206,39 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
 
     async def deposit(
-        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0, request_id: str | None = None
     ) -> pb.FundingOutcome:
         """Credit an account and return the outcome; raises FundingError if the exchange refuses.
 
         Give a ``source`` and a ``number`` (counted from 1 for each source) to make the instruction idempotent: it
         executes once, however often any program sends it.  Without them, each call executes once, even across a
-        failover, but must not be repeated after an UnknownOutcomeError.
+        failover, but must not be repeated after an UnknownOutcomeError, unless it has a ``request_id`` as in
+        :meth:`fund`.
         """
-        return await self._fund_one(fundings.deposit(account, asset, amount, source=source, number=number))
+        instruction = fundings.deposit(account, asset, amount, source=source, number=number)
+        return await self._fund_one(instruction, request_id)
 
     async def transfer(
-        self, account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+        self,
+        account: int,
+        to_account: int,
+        asset: str,
+        amount: str,
+        *,
+        source: str = "",
+        number: int = 0,
+        request_id: str | None = None,
     ) -> pb.FundingOutcome:
         """Move free funds to another account.  Returns and raises like :meth:`deposit`."""
-        return await self._fund_one(fundings.transfer(account, to_account, asset, amount, source=source, number=number))
+        instruction = fundings.transfer(account, to_account, asset, amount, source=source, number=number)
+        return await self._fund_one(instruction, request_id)
 
     async def withdraw(
-        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0, request_id: str | None = None
     ) -> pb.FundingOutcome:
         """Lock free funds until the withdrawal is posted or voided.  Returns and raises like :meth:`deposit`."""
-        return await self._fund_one(fundings.withdraw(account, asset, amount, source=source, number=number))
+        instruction = fundings.withdraw(account, asset, amount, source=source, number=number)
+        return await self._fund_one(instruction, request_id)
 
     async def post_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
         """Complete a withdrawal: its funds leave the exchange.  Returns and raises like :meth:`deposit`."""
@@ -236,7 +249,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         return await self._fund_one(fundings.void_withdrawal(source, number))
 
     async def fund(
-        self, instructions: Iterable[pb.Funding], *, all_or_nothing: bool = False
+        self, instructions: Iterable[pb.Funding], *, all_or_nothing: bool = False, request_id: str | None = None
     ) -> list[pb.FundingOutcome]:
         """Execute instructions built with ``matchengine.fundings``, in order and once each; return their outcomes.
 
@@ -246,18 +259,41 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         With ``all_or_nothing``, up to 1,000 deposits, transfers and withdrawals form a group.  If the exchange refuses
         one of them, nothing moves, and the others have the reason NOT_ATTEMPTED.
+
+        A call with the same ``request_id`` within 60 s returns the first outcomes, also in another client.  It takes up
+        to 1,000 instructions, and raises InvalidArgumentError if they differ from those of the first call.
         """
         waiting = list(instructions)
-        if all_or_nothing and len(waiting) > MAX_FUNDINGS:
+        has_options = all_or_nothing or request_id is not None
+        if waiting and has_options:
+            request = pb.FundWithOptionsRequest(fundings=waiting, all_or_nothing=all_or_nothing, request_id=request_id)
+            outcomes = await self._fund_with_options(request)
+        else:
+            outcomes = await self._fund_in_batches(waiting)
+        if any(each.reason for each in outcomes):
+            raise FundingError(outcomes)
+        return outcomes
+
+    async def _fund_with_options(self, request: pb.FundWithOptionsRequest) -> list[pb.FundingOutcome]:
+        if len(request.fundings) > MAX_FUNDINGS:
             raise ValueError(
-                f"instructions: {len(waiting)} are more than the {MAX_FUNDINGS} of an all-or-nothing group"
+                f"instructions: {len(request.fundings)} are more than the {MAX_FUNDINGS} "
+                "of a call with all_or_nothing or request_id"
             )
-        method = "FundAllOrNothing" if all_or_nothing else "Fund"
+        hint = _timeout_hint_for(request)
+        if request.request_id:
+            hint = f"the money may still move; repeat the call with its request_id within {REMEMBERED_S} s"
+        response = await self._unary_call("FundWithOptions", request, hint)
+        if response.request_id_reused:
+            raise used_for_another(request.request_id)
+        return list(response.outcomes)
+
+    async def _fund_in_batches(self, waiting: Sequence[pb.Funding]) -> list[pb.FundingOutcome]:
         outcomes: list[pb.FundingOutcome] = []
         for start in range(0, len(waiting), MAX_FUNDINGS):
             request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
             try:
-                outcomes += (await self._unary_call(method, request, _timeout_hint_for(request))).outcomes
+                outcomes += (await self._unary_call("Fund", request, _timeout_hint_for(request))).outcomes
             except RefusedError as error:
                 if not start:
                     raise
@@ -269,12 +305,10 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
                 if not start:
                     raise
                 raise UnknownOutcomeError(f"only the first {start} instructions were sent in time") from None
-        if any(each.reason for each in outcomes):
-            raise FundingError(outcomes)
         return outcomes
 
-    async def _fund_one(self, instruction: pb.Funding) -> pb.FundingOutcome:
-        return (await self.fund([instruction]))[0]
+    async def _fund_one(self, instruction: pb.Funding, request_id: str | None = None) -> pb.FundingOutcome:
+        return (await self.fund([instruction], request_id=request_id))[0]
 
     async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
         """Reverse a trade, including its fees, without changing the last price.
@@ -387,7 +421,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
             raise self._no_answer(is_sent=is_sent, hint=timeout_hint) from None
 
 
-def _timeout_hint_for(request: pb.FundRequest) -> str:
+def _timeout_hint_for(request: pb.FundRequest | pb.FundWithOptionsRequest) -> str:
     if all(each.source for each in request.fundings):
         return "the money may still move; send the same sources and numbers again to learn whether it has"
     return "the money may still move; without a source and a number, a retry may move it twice"

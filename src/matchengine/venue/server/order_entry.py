@@ -58,13 +58,14 @@ from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.replication.sessions.keyed import IdempotencyKey
 from matchengine.replication.sessions.request_table import KEY_BYTES
-from matchengine.util.answers import behind, head, size_of, whole
+from matchengine.util.answers import Answer, behind, head, size_of, whole
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
 from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
 from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
+from matchengine.venue.server.funding_ids import fund_once
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
 from matchengine.venue.server.instrument_rules import (
@@ -288,6 +289,13 @@ def _wants_packed(request: pb.SubmitRequest) -> bool:
     return not request.HasField("listing") and bool(request.packed)
 
 
+def _outcomes_in(moved: Answer, packed: bytes, sequence: int) -> list[MoneyOutcome]:
+    outcomes = unpack_outcomes(whole(moved))
+    if len(outcomes) != batch_header(packed).count:
+        raise used_sequence(sequence)
+    return outcomes
+
+
 class OrderEntryService(OrderEntryServicer):
     """See ``proto/matchengine/v1/exchange.proto``."""
 
@@ -422,20 +430,23 @@ class OrderEntryService(OrderEntryServicer):
     async def Fund(self, request: pb.FundRequest) -> pb.FundResponse:
         """Deposit, transfer and withdraw."""
         await self._prepare(request, "deposits, transfers and withdrawals", machine=BALANCES)
-        return await self._fund(request, all_or_nothing=False)
-
-    @unary
-    async def FundAllOrNothing(self, request: pb.FundRequest) -> pb.FundResponse:
-        """Execute all of the fundings, or none."""
-        await self._prepare(request, "all-or-nothing fundings", machine=FUNDING_GROUPS)
-        return await self._fund(request, all_or_nothing=True)
-
-    async def _fund(self, request: pb.FundRequest, *, all_or_nothing: bool) -> pb.FundResponse:
         engine, response = engine_of(self._node), pb.FundResponse()
         requests = funding.parse_fundings(engine, request.fundings)
-        if all_or_nothing:
+        outcomes = await self._move(request, pack_funding(requests), response)
+        response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
+        return response
+
+    @unary
+    async def FundWithOptions(self, request: pb.FundWithOptionsRequest) -> pb.FundResponse:
+        """Execute fundings all or nothing, or once for their request id."""
+        await self._prepare(request, "fundings with all_or_nothing or request_id", machine=FUNDING_GROUPS)
+        engine, response = engine_of(self._node), pb.FundResponse()
+        requests = funding.parse_fundings(engine, request.fundings)
+        if request.all_or_nothing:
             funding.check_group(requests)
-        outcomes = await self._move(request, pack_funding(requests, all_or_nothing=all_or_nothing), response)
+        packed = pack_funding(requests, all_or_nothing=request.all_or_nothing)
+        move = self._move_once if request.HasField("request_id") else self._move
+        outcomes = await move(request, packed, response)
         response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
         return response
 
@@ -467,12 +478,20 @@ class OrderEntryService(OrderEntryServicer):
 
     async def _move(self, request: NumberedRequest, packed: bytes, response: object) -> list[MoneyOutcome]:
         """Propose a batch about money; it has no outcomes unless the session's status is OK."""
-        asked = batch_header(packed)
-        moved = await execute(self._requests, request, packed, response, asked.kind)
-        outcomes = unpack_outcomes(whole(moved)) if moved else []
-        if moved and len(outcomes) != asked.count:
-            raise used_sequence(request.sequence)
-        return outcomes
+        moved = await execute(self._requests, request, packed, response, batch_header(packed).kind)
+        return _outcomes_in(moved, packed, request.sequence) if moved else []
+
+    async def _move_once(
+        self, request: pb.FundWithOptionsRequest, packed: bytes, response: pb.FundResponse
+    ) -> list[MoneyOutcome]:
+        """The same with a request id.  A reused id is no gRPC error, because the request has used its sequence."""
+        reply, response.request_id_reused = await fund_once(self._node, self._requests, request, packed)
+        response.sequence = request.sequence
+        response.status = wire_status(reply.status)
+        if response.request_id_reused or reply.status is not SESSION_OK:
+            return []
+        require_reports(request.sequence, reply.payload, batch_header(packed).kind)
+        return _outcomes_in(reply.payload, packed, request.sequence)
 
     async def _prepare(self, request: NumberedRequest, what: str, *, machine: int = RULES_AND_LIMITS) -> None:
         """Check what all settings have in common, and wait until this leader knows all instruments."""
