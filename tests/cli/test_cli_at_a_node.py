@@ -302,9 +302,8 @@ def test_a_frozen_account_is_shown_and_pays_nothing(run):
 
 @pytest.mark.ci
 def test_a_trade_moves_funds_and_its_bust_moves_them_back(run):
-    assert "ACME is delisted again: UNITS_DO_NOT_FIT" in run(
-        "instrument add ACME --tick 0.001 --base ACME --quote USD", 1
-    )
+    assert "UNITS_DO_NOT_FIT: the lot 1" in run("instrument add ACME --tick 0.001 --base ACME --quote USD", 1)
+    assert "delisted" not in run("instrument list")
     run("instrument add ACME --base ACME --quote USD --fee-account 5")
     run("instrument set ACME --max-fee 500 --maker-fee -100 --taker-fee 500")
     assets = json.loads(run("instrument status ACME --json"))["instrument"]["assets"]

@@ -270,7 +270,8 @@ async def test_the_next_run_does_what_an_interrupted_one_has_left(exchange):
             planned = await at.plan(text)
             assert [each.text for each in planned.changes] == left
             await planned.changes[0].make(at.client)
-            del left[0]
+            if left.pop(0).startswith("list"):
+                left.remove("base ACME, quote USD, fee_mode quote, max_fee 5")  # the listing has set them
         assert (await at.apply(text), await at.usd()) == ([], {1: 100})
 
 

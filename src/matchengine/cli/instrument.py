@@ -25,6 +25,7 @@ from matchengine.errors import RefusedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import assets_of
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.new_listings import begin_listing
 from matchengine.venue.client.rejections import explain_listing
 
 app = App(
@@ -71,7 +72,7 @@ def add(
         require_both(symbol, assets)
 
     async def create(client: ExchangeClient) -> pb.AddInstrumentResponse:
-        created = await client.add_instrument(symbol, tick, lot)
+        created = await begin_listing(client, symbol, tick, lot, assets)
         if assets and created.instrument:
             try:
                 await client.set_assets(symbol, **assets)

@@ -31,6 +31,7 @@ from matchengine.v1 import futures_pb2
 from matchengine.venue.client.arguments import assets_of, phase_name
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
+from matchengine.venue.client.new_listings import begin_listing
 from matchengine.venue.client.rejections import explain_listing
 from matchengine.venue_file.contest import contest_warnings
 from matchengine.venue_file.funds import deposited, difference, source_of, untransferred
@@ -287,16 +288,14 @@ class _Planner:
     async def _assets(self, entry: InstrumentEntry, status: pb.InstrumentStatusResponse, rules: dict[str, Any]) -> None:
         symbol, present = entry.symbol, assets_of(status.instrument)
         subject = f"instrument {symbol}"
-        wanted: dict[str, Any] = _NO_ASSETS | present | entry.assets
+        rates = {fee: entry.rules.get(fee, rules[fee]) for fee in _FEES}
+        wanted = _wanted_assets(entry, present, rates)
         if present and (present["base"], present["quote"]) != (wanted["base"], wanted["quote"]):
             self._plan.obstacles.append(
                 f"{subject}: trades {present['base']} for {present['quote']}, and its assets never change; "
                 f"use another symbol, or run `matchengine instrument delist {symbol}`"
             )
             return
-        rates = {fee: entry.rules.get(fee, rules[fee]) for fee in _FEES}
-        if wanted["fee_mode"] == "quote" and "max_fee" not in entry.assets:
-            wanted["max_fee"] = max(wanted["max_fee"], *rates.values())
         if not (text := _described(wanted, present)):
             return
         # The exchange wants the rates to fit at every moment, so they first get values that fit both settings.
@@ -482,8 +481,18 @@ def _with_lot(entry: InstrumentEntry, lot: str) -> InstrumentEntry:
     return replace(entry, lot=lot, rules=entry.rules | respelt)
 
 
+def _wanted_assets(entry: InstrumentEntry, present: dict[str, Any], rates: dict[str, Any]) -> dict[str, Any]:
+    """The arguments of ``set_assets``, with a maximum fee that allows the rates."""
+    wanted: dict[str, Any] = _NO_ASSETS | present | entry.assets
+    if wanted["fee_mode"] == "quote" and "max_fee" not in entry.assets:
+        wanted["max_fee"] = max(wanted["max_fee"], *rates.values())
+    return wanted
+
+
 async def _list(entry: InstrumentEntry, client: ExchangeClient) -> None:
-    reason = (await client.add_instrument(entry.symbol, entry.tick, entry.lot)).reason
+    rates = {fee: entry.rules.get(fee, 0) for fee in _FEES}
+    assets = _wanted_assets(entry, {}, rates) if entry.assets else {}
+    reason = (await begin_listing(client, entry.symbol, entry.tick, entry.lot, assets)).reason
     if reason not in ("", "DUPLICATE_INSTRUMENT"):  # another run was quicker
         raise RefusedError(f"{reason}: {explain_listing(entry.symbol, reason)}")
 

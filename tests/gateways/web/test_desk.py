@@ -114,7 +114,7 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert [each["what"] for each in told if each["who"] == "operator teacher"] == [
         "add asset USD with 2 decimals",
         "add asset ACME with 0 decimals",
-        "list instrument ACME with tick 0.01 and lot 1",
+        "list instrument ACME with tick 0.01 and lot 1, to trade ACME for USD, with fees to account 99",
         "set rules of ACME: positions 1, maker fee 1000, taker fee 2000",
         "let ACME trade ACME for USD, with fees to account 99",
         "deposit 5000.00 USD in account 1",
@@ -333,3 +333,13 @@ def test_a_refused_rule_is_marked_and_its_neighbour_is_not():
     engine.execute(batch := pack_batch(b"".join(halts), KIND_RULES), 2)
     words = actions.CommandWords({1: engine.instrument(1)}, {}, b"".join(engine.take_full_reports()))
     assert words.of(batch) == ["halt X", "halt instrument 2 (no effect)"]
+
+
+@pytest.mark.ci
+def test_a_repetition_completes_a_listing_that_has_only_its_assets(desk):
+    desk.client.add_asset("USD", 2)
+    desk.client.add_asset("ACME", 0)
+    desk.client.add_instrument("ACME", ACME["tick"], ACME["lot"], base="ACME", quote="USD", fee_account=9, max_fee=50)
+    asked = ACME | {"feeAccount": 9, "takerFee": 50}
+    assert desk.do("instrument", **asked)["text"].startswith("listed")
+    assert desk.do("instrument", **asked)["text"].startswith("done before")

@@ -29,9 +29,10 @@ from matchengine.gateways.web.server.signatures import ApiKey, sign
 from matchengine.replication.auth.identity import is_client_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
-from matchengine.venue.client.arguments import PhaseName, phase_of
+from matchengine.venue.client.arguments import PhaseName, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
+from matchengine.venue.client.new_listings import begin_listing
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
@@ -244,22 +245,26 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
     for name, asset in ("base", base), ("quote", quote):
         if asset not in assets:
             raise RefusedError(wrong(name, asset, "is not an asset; add it first"))
+    wanted: dict[str, Any] = {"base": base, "quote": quote, "fee_account": fee_account, "max_fee": max(maker, taker)}
     if is_listed := symbol in await desk.market_data.symbols():
         status = await reader.instrument_status(symbol)
         old = status.instrument
         rules = status.rules
         terms = old.assets.base, old.assets.quote, old.assets.fee_account, rules.maker_fee, rules.taker_fee
-        has_other_terms = old.HasField("assets") and terms != (base, quote, fee_account, maker, taker)
+        has_rules = rules.positions or rules.maker_fee or rules.taker_fee
+        lacks_only_rules = not has_rules and wanted.items() <= assets_of(old).items()
+        is_complete = old.HasField("assets") and not lacks_only_rules
+        has_other_terms = is_complete and terms != (base, quote, fee_account, maker, taker)
         if has_other_terms or (Decimal(old.tick_size), Decimal(old.lot_size)) != sizes:
             raise RefusedError(f"{symbol} is listed already, with other terms")
-        if old.HasField("assets"):
+        if is_complete:
             return {"text": f"done before: {text}"}
     async with _session(desk, call) as client:
-        if not is_listed and (reason := (await client.add_instrument(symbol, tick, lot)).reason):
+        if not is_listed and (reason := (await begin_listing(client, symbol, tick, lot, wanted)).reason):
             raise RefusedError(f"{reason}: {explain_listing(symbol, reason) or 'the exchange has refused it'}")
         try:
             await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
-            await client.set_assets(symbol, base, quote, fee_account=fee_account, max_fee=max(maker, taker))
+            await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
                 await client.set_rules(
