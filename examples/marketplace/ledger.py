@@ -76,7 +76,8 @@ async def copy_fills():
             with transaction():
                 for fill in fills:
                     side = "buy" if fill.side == BUY else "sell"
-                    row = (fill.account, fill.sequence, fill.text_id, fill.symbol, side, fill.last_qty, fill.last_px)
+                    order_id = fill.text_id or str(fill.cl_ord_id)  # an id such as "7" is reported as a number
+                    row = (fill.account, fill.sequence, order_id, fill.symbol, side, fill.last_qty, fill.last_px)
                     db.execute("INSERT OR IGNORE INTO fills VALUES (?, ?, ?, ?, ?, ?, ?)", row)
                 position = (cluster.id, entries.index)
                 db.execute("UPDATE position SET cluster = ?, log_index = max(log_index, ?)", position)

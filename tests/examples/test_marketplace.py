@@ -103,7 +103,7 @@ class Market:
         side = "sell" if account % 2 else "buy"
         await self.twice("operator", f"/deposits/{account}-{turn}?account={account}&amount=10", 204)
         await self.twice(token, f"/markets/RAIN/pairs/{turn}?quantity=5", 204)
-        await self.twice(token, f"/orders/yes-{turn}?symbol=RAIN-YES&side={side}&quantity=3&price=0.60", 200)
+        await self.twice(token, f"/orders/{turn}?symbol=RAIN-YES&side={side}&quantity=3&price=0.60", 200)
         await self.twice(token, f"/markets/RAIN/pairs/unpaid-{turn}?quantity=1000", 409)
         await self.twice(token, f"/orders/rest-{turn}?symbol=RAIN-YES&side=sell&quantity=1&price=0.99", 200)
         await self.twice(token, f"/orders/no-{turn}?symbol=RAIN-NO&side=buy&quantity=1&price=0.01", 200)
@@ -181,7 +181,8 @@ def stored_movements():
 
 def fill_row(report):
     side = "buy" if report.side == BUY else "sell"
-    return report.account, report.sequence, report.text_id, report.symbol, side, report.last_qty, report.last_px
+    order_id = report.text_id or str(report.cl_ord_id)
+    return report.account, report.sequence, order_id, report.symbol, side, report.last_qty, report.last_px
 
 
 async def check_records(market, turns):
@@ -192,7 +193,7 @@ async def check_records(market, turns):
     assert dollars == {account: turns * Decimal("8.80" if account % 2 else "11.20") for account in USERS}
 
     reports = [report for entries in journal for report in entries.rows()]
-    orders = Counter((each.account, each.text_id) for each in reports if each.exec_type in ("0", "8"))
+    orders = Counter((each.account, each.cl_ord_id) for each in reports if each.exec_type in ("0", "8"))
     assert list(orders.values()) == [1] * (3 * turns * len(USERS))
 
     funded = [each for entries in journal for each in entries.movements() if each.source]
@@ -236,4 +237,6 @@ async def test_no_request_acts_twice_and_no_money_is_lost(market):
     await market.twice("operator", "/deposits/1-0?account=1&amount=99", 409)
     await market.twice("alice", "/markets/RAIN/pairs/late?quantity=1", 409)
     await market.trade(1, turn=0)  # late repeats
+    # The request id would refuse other terms, so this shows that the lookup answers late repeats.
+    await market.twice("alice", "/orders/4?symbol=RAIN-NO&side=buy&quantity=1&price=0.50", 200)
     await check_records(market, turns=len(faults))
