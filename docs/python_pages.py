@@ -341,6 +341,7 @@ def index_page() -> str:
         "# Python API",
         "",
         "These modules are public, and [later releases keep their names](docs/reference/releases.md).",
+        "[exchange.proto](proto/matchengine/v1/exchange.proto) describes the fields of messages such as `pb.Report`.",
         "",
     ]
     for module in compat.PUBLIC_MODULES:
