@@ -56,11 +56,13 @@ MONEY = (
     bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}),
     bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=2),
     # --- funding ---
-    bug("the last number is paid again", Funding.execute,
-        {"0 < request.number < expected": "0 < request.number < expected - 1",
-         "request = replace(request, number=expected)": "expected = request.number"}),
+    bug("the last number is paid again", Funding._execute,
+        {"if self._has_used_number(request):":
+         "if 0 < request.number == self.next_numbers.get(request.source, 1) - 1:\n"
+         "        self.next_numbers[request.source] -= 1\n    if self._has_used_number(request):"}),
     bug("a voided withdrawal releases half", Funding._move,
         {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}, seed=3),
-    bug("a refusal does not use its number up", Funding.execute,
-        {"if not reason:": "self.next_numbers[request.source] -= bool(reason)\n    if not reason:"}),
+    bug("a refusal does not use its number up", Funding._execute,
+        {"if not outcome.reason:":
+         "self.next_numbers[request.source] -= bool(outcome.reason)\n    if not outcome.reason:"}),
 )  # fmt: skip
