@@ -10,7 +10,6 @@ import threading
 from collections.abc import Mapping
 from datetime import datetime
 from decimal import Decimal
-from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack
 
 from msgspec import structs
@@ -24,7 +23,7 @@ from matchengine.book.scales import Number, parse_scale, shared_scale, shown
 from matchengine.errors import NewerVersionError
 from matchengine.exchange import codec, layout
 from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
-from matchengine.exchange.codec import CommandRecord, pack_batch
+from matchengine.exchange.codec import CommandRecord, pack_batch, pack_header_and_command
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import Level, OpenOrder
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Phase, Rule, TimeInForce
@@ -45,7 +44,6 @@ _ONE_COMMAND: Final = codec.pack_batch_header(layout.KIND_ORDERS, 1)
 _NEW: Final = int(CommandType.NEW)
 _CANCEL: Final = CommandRecord(CommandType.CANCEL)
 _LIMIT_GTC: Final = OrdType.LIMIT | TimeInForce.GTC << 4
-_pack_batch: Final = Struct(f"<{len(_ONE_COMMAND)}s{layout.COMMAND.format[1:]}").pack
 _UNKNOWN_ORDER: Final = Order(0, None, None, Decimal(0), Decimal(0), "rejected", "UNKNOWN_ORDER", 0, None)
 
 
@@ -124,7 +122,7 @@ class OrderBook:
             account = parse_whole("account", account, highest=MAX_ACCOUNT)
         with self._lock:
             name = self._name_for(cl_ord_id)
-            batch = _pack_batch(
+            batch = pack_header_and_command(
                 _ONE_COMMAND, _NEW, direction, _LIMIT_GTC, 0, INSTRUMENT, account, 0, name, 0, ticks, lots
             )
             return read_order(self._decoder, self._execute(batch, self._time), self._time)

@@ -5,10 +5,9 @@ its field, and bytes that do not have the layout, raise ValueError.  Only the ex
 valid.
 
 Rules of this file.  Only this package uses the structs of ``layout.py`` for these records; compiled code has
-``kernel/records.pxd``, and ``matchengine.book`` has its own views of them.
-Code that looks through many records without unpacking them reads single fields: a record's
-type, which is its first byte, and the fields whose offsets ``full_reports.py`` names.  The names that ``__all__``
-leaves out are for such code.
+``kernel/records.pxd``, and NumPy has the types in ``book/replays.py``.  Code that looks through many records without
+unpacking them reads single fields: a record's type, which is its first byte, and the fields whose offsets
+``full_reports.py`` names.  The names that ``__all__`` leaves out are for such code.
 """
 
 from __future__ import annotations
@@ -413,6 +412,10 @@ def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
     if rest:
         raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")
     return BATCH_HEADER.pack(VERSION, kind, 0, count) + records
+
+
+#: Takes a packed header and the fields of ``layout.COMMAND``.  It is for callers to whom a record costs too much.
+pack_header_and_command: Final = struct.Struct(f"<{BATCH_HEADER_BYTES}s{COMMAND.format[1:]}").pack
 
 
 def unpack_batch(batch: bytes) -> list[CommandRecord]:
