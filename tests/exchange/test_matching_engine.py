@@ -109,7 +109,7 @@ def test_instruments_are_numbered_from_one():
 def test_a_bad_instrument_is_refused(bad):
     engine = MatchingEngine()
     assert instrument_answer(engine.execute(instrument_batch(**bad), 0)) == (0, Reason.INVALID_INSTRUMENT)
-    assert engine.instruments == ()
+    assert engine.instruments == []
 
 
 def test_a_symbol_is_taken_once():

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from struct import Struct
 from typing import Final
 
 from msgspec.structs import replace
 
+from matchengine.exchange import levels
 from matchengine.exchange.books import Books
 from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_amount
 from matchengine.exchange.instruments import Instrument, InstrumentTable
@@ -16,10 +17,16 @@ from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, p
 from matchengine.exchange.queries import Asset, InstrumentAssets
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
-#: Assets are numbered from 1 up to this.  None is ever removed.
-MAX_ASSETS: Final = 4096
+#: Assets are numbered from 1 up to this at the newest level: the futures part of a report has 16 bits for an asset.
+MAX_ASSETS: Final = 65_535
+_MAX_EARLIER_ASSETS: Final = 4096
 
 _COUNT: Final = Struct("<I")
+
+
+def max_assets(level: int) -> int:
+    """How many assets an exchange can have at a feature level.  None is ever removed."""
+    return MAX_ASSETS if level >= levels.MORE_LISTINGS else _MAX_EARLIER_ASSETS
 
 
 class AssetTable:
@@ -31,9 +38,9 @@ class AssetTable:
         #: Deposits less posted withdrawals, by the numbers of all assets.
         self.totals: dict[int, int] = {}
 
-    def all(self) -> tuple[Asset, ...]:
-        """Every asset; number n is at position n - 1."""
-        return tuple(self._all)
+    def all(self) -> Sequence[Asset]:
+        """Every asset, without a copy; number n is at position n - 1."""
+        return self._all
 
     def get(self, number: int) -> Asset | None:
         """The asset with this number, or None."""
@@ -43,13 +50,13 @@ class AssetTable:
         """The asset with this symbol, or None."""
         return self._by_symbol.get(symbol)
 
-    def define(self, symbol: str, decimals: int) -> MoneyOutcome:
+    def define(self, symbol: str, decimals: int, level: int) -> MoneyOutcome:
         """Add an asset."""
         if decimals > MAX_DECIMALS:
             return MoneyOutcome(Reason.INVALID_ASSET)
         if symbol in self._by_symbol:
             return MoneyOutcome(Reason.DUPLICATE_ASSET)
-        if len(self._all) == MAX_ASSETS:
+        if len(self._all) == max_assets(level):
             return MoneyOutcome(Reason.TOO_MANY_ASSETS)
         asset = self._by_symbol[symbol] = Asset(len(self._all) + 1, symbol, decimals)
         self._all.append(asset)
@@ -109,10 +116,11 @@ class AssetTable:
         )
         return _COUNT.pack(len(self._all)) + b"".join(records)
 
-    def load(self, take: Callable[[int], bytes]) -> None:
+    def load(self, level: int, take: Callable[[int], bytes]) -> None:
         """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
-            defined, total = self.define(*unpack_asset(take(ASSET.size))), unpack_amount(take(AMOUNT_BYTES))
+            defined = self.define(*unpack_asset(take(ASSET.size)), level)
+            total = unpack_amount(take(AMOUNT_BYTES))
             if defined.reason or not 0 <= total < MAX_AMOUNT_UNITS:
                 raise ValueError(f"snapshot: an asset is not valid, or cannot have the total {total}")
             self.totals[defined.number] = total

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from heapq import nsmallest
 from typing import Final
 
@@ -58,9 +59,17 @@ class EngineQueries:
     # --- what is listed ----------------------------------------------------------------------
 
     @property
-    def instruments(self) -> tuple[Instrument, ...]:
-        """All instruments; number n is at position n - 1."""
+    def instruments(self) -> Sequence[Instrument]:
+        """All instruments, without a copy; number n is at position n - 1."""
         return self._table.all()
+
+    def listed_instruments(self) -> tuple[Instrument, ...]:
+        """The instruments that are not delisted, in the order of their numbers."""
+        return self._table.listed()
+
+    def instruments_with_symbol(self, symbol: str) -> list[Instrument]:
+        """All instruments that have had this symbol, the oldest first."""
+        return self._table.with_symbol(symbol)
 
     def instrument(self, number: int) -> Instrument | None:
         """The instrument with this number, or None."""
@@ -241,8 +250,8 @@ class EngineQueries:
     # --- queries about money; assets are known by their numbers, and amounts are in their smallest units ---
 
     @property
-    def assets(self) -> tuple[Asset, ...]:
-        """All assets; number n is at position n - 1."""
+    def assets(self) -> Sequence[Asset]:
+        """All assets, without a copy; number n is at position n - 1."""
         return self._treasury.assets.all()
 
     def asset(self, number: int) -> Asset | None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import gcd
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
+from matchengine.exchange import levels
 from matchengine.exchange.layout import (
     INSTRUMENT,
     MAX_DECIMALS,
@@ -20,6 +21,7 @@ _FIRST_SYMBOL_CHARACTER = 0x21
 _LAST_SYMBOL_CHARACTER = 0x7E
 #: Where a definition has its :class:`Listing`.
 _LISTING = 3
+_MAX_EARLIER_INSTRUMENTS: Final = 4096
 
 #: By :class:`Unit`: what a number is multiplied by, and divided by, to be told in the units of another instrument.
 Ratios: TypeAlias = tuple[list[int], list[int]]
@@ -42,6 +44,11 @@ class Instrument(msgspec.Struct, frozen=True, gc=False):
             INSTRUMENT.pack(self.price_decimals, self.quantity_decimals, len(symbol), 0, self.tick_size, self.lot_size)
             + symbol
         )
+
+
+def max_instruments(level: int) -> int:
+    """How many instruments an exchange can have at a feature level, delisted ones included."""
+    return MAX_INSTRUMENTS if level >= levels.MORE_LISTINGS else _MAX_EARLIER_INSTRUMENTS
 
 
 def ratios(old: Instrument, new: Instrument) -> Ratios:
@@ -95,10 +102,20 @@ class InstrumentTable:
     def __init__(self) -> None:
         self._all: list[Instrument] = []
         self._by_symbol: dict[str, Instrument] = {}
+        self._listed: dict[int, Instrument] = {}
+        self._predecessors: dict[int, Instrument] = {}
 
-    def all(self) -> tuple[Instrument, ...]:
-        """Every instrument; number n is at position n - 1."""
-        return tuple(self._all)
+    def all(self) -> Sequence[Instrument]:
+        """Every instrument, without a copy; number n is at position n - 1."""
+        return self._all
+
+    def listed(self) -> tuple[Instrument, ...]:
+        """The instruments that are not delisted, in the order of their numbers."""
+        return tuple(self._listed.values())
+
+    def delist(self, number: int) -> None:
+        """Take an instrument out of :meth:`listed`."""
+        del self._listed[number]
 
     def __len__(self) -> int:
         return len(self._all)
@@ -113,10 +130,18 @@ class InstrumentTable:
 
     def before(self, instrument: Instrument) -> Instrument | None:
         """The latest one before ``instrument`` with its symbol, or None."""
-        earlier = reversed(self._all[: instrument.number - 1])
-        return next((each for each in earlier if each.symbol == instrument.symbol), None)
+        return self._predecessors.get(instrument.number)
 
-    def define(self, definition: bytes, is_delisted: Callable[[int], bool]) -> tuple[int, Reason]:
+    def with_symbol(self, symbol: str) -> list[Instrument]:
+        """All instruments that have had this symbol, the oldest first."""
+        found = []
+        instrument = self.find(symbol)
+        while instrument is not None:
+            found.append(instrument)
+            instrument = self.before(instrument)
+        return found[::-1]
+
+    def define(self, definition: bytes, level: int, is_delisted: Callable[[int], bool]) -> tuple[int, Reason]:
         """Add an instrument; returns (its number, NONE), or (0, the reason for the rejection).
 
         ``is_delisted`` tells that of the number of an instrument.
@@ -128,9 +153,12 @@ class InstrumentTable:
         if same is not None and not is_delisted(same.number):
             return 0, Reason.DUPLICATE_INSTRUMENT
         # Instruments are never removed, so without a limit a client could fill every replica's memory with them.
-        if len(self._all) == MAX_INSTRUMENTS:
+        if len(self._all) == max_instruments(level):
             return 0, Reason.TOO_MANY_INSTRUMENTS
         self._all.append(instrument)
+        self._listed[instrument.number] = instrument
+        if same is not None:
+            self._predecessors[instrument.number] = same
         # The latest one takes the symbol over.  Delisted ones keep their numbers, under which old reports are read.
         self._by_symbol[instrument.symbol] = instrument
         return instrument.number, Reason.NONE

@@ -139,8 +139,8 @@ INSTRUMENT: Final = Struct("<BBBBqq")
 MAX_SYMBOL_BYTES: Final = 32
 MAX_DECIMALS: Final = 18
 
-#: Instruments are numbered from 1 up to this.
-MAX_INSTRUMENTS: Final = 4096
+#: Instruments are numbered from 1 up to this at the newest level.
+MAX_INSTRUMENTS: Final = 65_535
 
 #: From level 1 on, orders of further accounts are rejected.
 MAX_ACCOUNTS: Final = 1_048_576

@@ -145,3 +145,5 @@ FAIR_CONTRACTS: Final = 11
 FUNDING_GROUPS: Final = 12
 #: One log entry lists an instrument and sets its assets.
 LISTING_WITH_ASSETS: Final = 12
+#: An exchange can have more than 4,096 instruments, and more than 4,096 assets.
+MORE_LISTINGS: Final = 12

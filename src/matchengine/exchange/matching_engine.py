@@ -43,6 +43,7 @@ from matchengine.exchange.grants import AccountRange, Grants
 from matchengine.exchange.instruments import (
     InstrumentTable,
     is_definition,
+    max_instruments,
     parse_definition,
     ratios,
     split_listing,
@@ -434,7 +435,7 @@ class MatchingEngine(EngineQueries):
             action, definition = split_listing(definition)
             if action != Listing.ADD:
                 return (yield from self._relist(definition, action))
-        number, reason = self._table.define(definition, self.is_delisted)
+        number, reason = self._table.define(definition, self._level, self.is_delisted)
         if number:
             # Subscribers of a symbol ask for what comes after their last report, so its numbers must not begin again.
             before = self._table.before(self._table.all()[-1])
@@ -458,9 +459,10 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.ORDERS_ARE_OPEN
         if action == Listing.DELIST:
             self._books.delist(listed.number)
+            self._table.delist(listed.number)
             self.calendars.relist(listed.number, 0)
             return listed.number, Reason.NONE
-        if len(self._table) == layout.MAX_INSTRUMENTS:
+        if len(self._table) == max_instruments(self._level):
             return 0, Reason.TOO_MANY_INSTRUMENTS
         named = self._books.assets(listed.number)
         if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
@@ -470,8 +472,9 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.UNITS_DO_NOT_FIT
         if named is not None:
             self._books.set_assets(wanted.number, named)
+        self._table.delist(listed.number)
         self.calendars.relist(listed.number, wanted.number)
-        return self._table.define(definition, self.is_delisted)
+        return self._table.define(definition, self._level, self.is_delisted)
 
     def _list_contract(
         self, definition: bytes, terms: ContractTerms, index: int
@@ -727,6 +730,8 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
             raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")
         if is_delisted and books.has_orders(instrument.number):
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
+        if is_delisted:
+            reader.table.delist(instrument.number)
     yield from treasury.verify(reader.table, books, futures.money())
     return grants, treasury, futures
 

@@ -77,7 +77,7 @@ from matchengine.exchange.calendars import Calendars
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
-from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size
+from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size, max_instruments
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, WHOLE_RATE, Limit, Rule
@@ -200,7 +200,7 @@ class ExchangeSnapshotReader:
             raise ValueError(
                 f"snapshot: order id {self.last_order_id} or trade id {self.last_trade_id} leaves no next one"
             )
-        if self.time < 0 or self._instruments > MAX_INSTRUMENTS:
+        if self.time < 0 or self._instruments > max_instruments(self.level):
             raise ValueError(f"snapshot: time {self.time} or {self._instruments} instruments are out of bounds")
         if (last := max(self.statistics, default=0)) > self._instruments:
             raise ValueError(f"snapshot: instrument {last} has impossible statistics")
@@ -238,7 +238,7 @@ class ExchangeSnapshotReader:
             definition = fixed + self._reader.take(definition_size(fixed) - INSTRUMENT.size)
             # By the same rules as for a new instrument, so that a damaged snapshot cannot bring in an invalid one.
             # Which instruments are delisted is only known later.
-            number, reason = table.define(definition, lambda _: self.level >= levels.RELISTING)
+            number, reason = table.define(definition, self.level, lambda _: self.level >= levels.RELISTING)
             if not number:
                 raise ValueError(f"snapshot: instrument {len(table) + 1}: {reason.name}")
         return table

@@ -92,7 +92,8 @@ class Treasury:
         if not _instruments_in(kind, requests).isdisjoint(contracts):
             return [MoneyOutcome(Reason.NOT_FOR_CONTRACTS)]
         if kind == KIND_ASSET:
-            return [self.assets.define(*requests)]
+            symbol, decimals = requests
+            return [self.assets.define(symbol, decimals, bookings.level)]
         if kind == KIND_INSTRUMENT_ASSETS:
             return [MoneyOutcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
         if kind == KIND_BUST:
@@ -114,7 +115,7 @@ class Treasury:
 
     def load(self, level: int, take: Callable[[int], bytes], last_trade_id: int) -> None:
         """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
-        self.assets.load(take)
+        self.assets.load(level, take)
         self.funding.load(take)
         self.busts.load(take, last_trade_id)
         if level >= levels.FREEZES:
