@@ -223,6 +223,9 @@ class Books(OpenOrders, Protocol):
     def lend_trade_id(self) -> int:
         """Count a trade outside the books, and return its id."""
 
+    def account_count(self) -> int:
+        """How many accounts count towards MAX_ACCOUNTS."""
+
     def has_room_for(self, account: int) -> bool:
         """Whether an order of the account would not be rejected with TOO_MANY_ACCOUNTS."""
 
@@ -230,7 +233,15 @@ class Books(OpenOrders, Protocol):
         """Whether the new ones among these accounts fit into the exchange together."""
 
     def unbook(
-        self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
+        self,
+        account: int,
+        instrument: int,
+        side: int,
+        lots: int,
+        notional: int,
+        exact_fee: int,
+        quote_fee: int,
+        base_fee: int,
     ) -> None:
         """Take a busted fill out of a position, if that exists; see :func:`~.positions.unbooked`."""
 

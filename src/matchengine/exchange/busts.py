@@ -82,6 +82,9 @@ class Busts:
         #: In rising order.
         self._ids = array("Q")
 
+    def __len__(self) -> int:
+        return len(self._ids)
+
     def __contains__(self, trade_id: int) -> bool:
         at = bisect_left(self._ids, trade_id)
         return at < len(self._ids) and self._ids[at] == trade_id
@@ -380,6 +383,7 @@ class _Correction(msgspec.Struct, frozen=True):
     notional: int
     exact_fee: int
     quote_fee: int
+    base_fee: int
 
 
 def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
@@ -393,14 +397,15 @@ def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
     (lots, notional, fee), rests = zip(*(divmod(value * up[unit], down[unit]) for value, unit in booked), strict=True)
     settled, assets = fill.settlement, books.assets(fill.instrument)
     quote_fee = settled.fee if settled and assets and settled.fee_asset == assets.quote else 0
+    base_fee = settled.fee - quote_fee if settled else 0
     has_fraction = any(rests) or (fee % WHOLE_RATE and setting.bookings.level < levels.RUNNING_FEES)
-    return None if has_fraction else _Correction(heir.number, lots, notional, fee, quote_fee)
+    return None if has_fraction else _Correction(heir.number, lots, notional, fee, quote_fee, base_fee)
 
 
 def _unbook(report: FullReport, correction: _Correction, books: Books) -> FullReport:
     """Correct a position, and return the report of the bust with it."""
-    instrument, lots, notional, exact_fee, quote_fee = astuple(correction)
-    books.unbook(report.account, instrument, report.side, lots, notional, exact_fee, quote_fee)
+    instrument, lots, notional, exact_fee, quote_fee, base_fee = astuple(correction)
+    books.unbook(report.account, instrument, report.side, lots, notional, exact_fee, quote_fee, base_fee)
     position = books.position(report.account, instrument)
     # A position in other units than those of the report's instrument would be misread.
     if position is None or instrument != report.instrument:

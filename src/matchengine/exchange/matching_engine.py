@@ -716,6 +716,8 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
         yield from loader.load(reader.table, treasury.assets)
     if reader.level >= levels.FAIR_CONTRACTS:
         yield from loader.load_timers()
+    if reader.level >= levels.PROFIT_TOTALS:
+        yield from loader.load_unearned()
     reader.finish()
     for place, (account, count) in enumerate(reader.order_counts.items(), 1):
         if books.limit(account, Limit.ORDERS) != count:

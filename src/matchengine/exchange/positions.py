@@ -13,7 +13,7 @@ from matchengine.exchange.types import MAX_INT64, WHOLE_RATE, Side, Unit
 
 #: Larger sums are not converted to other units.  That leaves room for more trades than there can be.
 _MAX_SUM: Final = 2**160 - 1
-#: The unit and the maximum of each field that a change of tick or lot converts.  Fees in the quote asset stay.
+#: The unit and the maximum of each field that a change of tick or lot converts.  Fees in assets stay.
 _FIELDS: Final = {
     "bought": (Unit.LOTS, _MAX_SUM),
     "bought_amount": (Unit.AMOUNT, _MAX_SUM),
@@ -25,18 +25,24 @@ _FIELDS: Final = {
 }
 
 
-def booked(old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int) -> Position:
+def booked(
+    old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int, base_fee: int
+) -> Position:
     """The position after a fill; ``exact_fee`` is in millionths of a tick times a lot."""
     if side == Side.BUY:
         sums = {"bought": old.bought + lots, "bought_amount": old.bought_amount + notional}
     else:
         sums = {"sold": old.sold + lots, "sold_amount": old.sold_amount + notional}
+    if old.has_base_fees:
+        sums["base_fees"] = old.base_fees + base_fee
     return replace(old, quote_fees=old.quote_fees + quote_fee, **sums, **_rounded(old.exact_fees + exact_fee))
 
 
-def unbooked(old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int) -> Position:
+def unbooked(
+    old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int, base_fee: int
+) -> Position:
     """The position without a fill, or unchanged if it cannot contain that fill."""
-    new = booked(old, side, -lots, -notional, -exact_fee, -quote_fee)
+    new = booked(old, side, -lots, -notional, -exact_fee, -quote_fee, -base_fee)
     return new if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.exact_fees) >= 0 else old
 
 

@@ -86,6 +86,9 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_position: int
     quote_fees: int = 0
     fee_rounding: int = 0
+    #: As ``quote_fees``, in the base asset.  They are summed only if the first fill came at the level PROFIT_TOTALS.
+    base_fees: int = 0
+    has_base_fees: bool = False
 
     @property
     def exact_fees(self) -> int:

@@ -35,7 +35,8 @@
                  | i64 hold price
     limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
     positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6
-                 | i32 fee rounding)*; the last sum, the fees in the quote asset, is signed
+                 | i32 fee rounding | base fees)*; the last sum, the fees in the quote asset, is signed
+    base fees  = signed sum of 24 bytes | u8 whether they are summed; from format 13 on
     timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
     endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
@@ -139,7 +140,9 @@ def hidden_layout(level: int) -> Struct:
 
 def position_layout(level: int) -> Struct:
     """The record of a position."""
-    return Struct("<IIqqq" + f"{SUM_BYTES}s" * (6 if level >= levels.BALANCES else 5) + _fee_rounding(level))
+    sums = f"{SUM_BYTES}s" * (6 if level >= levels.BALANCES else 5)
+    base_fees = f"{SUM_BYTES}sB" if level >= levels.PROFIT_TOTALS else ""
+    return Struct("<IIqqq" + sums + _fee_rounding(level) + base_fees)
 
 
 def _flags(level: int) -> str:
@@ -308,7 +311,11 @@ class ExchangeSnapshotReader:
         for account, instrument, *fields in self._records(position_layout(self.level), levels.RULES_AND_LIMITS):
             limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
             quote_fees = int.from_bytes(b"".join(fields[8:9]), "little", signed=True)
-            numbers = *sums, *limits, quote_fees, *fields[9:]
+            base_fees = int.from_bytes(b"".join(fields[10:11]), "little", signed=True)
+            has_base_fees = sum(fields[11:])
+            if has_base_fees > 1 or abs(base_fees) > (_MAX_SUM if has_base_fees else 0):
+                raise ValueError(f"snapshot: account {account} cannot have these base fees in instrument {instrument}")
+            numbers = *sums, *limits, quote_fees, sum(fields[9:10]), base_fees, bool(has_base_fees)
             position = Position(*numbers)
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen

@@ -173,7 +173,7 @@ class Clearing:
     def _pay_fees(self) -> None:
         for account, fees in self._fees.items():
             wallet = self._state.keep_wallet(self._state.wallet(account))
-            self._state.credit(wallet, fees)
+            self._state.credit_unearned(wallet, fees)
             self._reports.event(FuturesEvent.FEE, wallet, fees)
         self._fees.clear()
 

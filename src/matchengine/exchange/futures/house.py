@@ -55,6 +55,7 @@ class ClearingHouse:
         """Put a feature level in force, in a state that is new, restored or of a lower level."""
         state = self.state
         state.is_fair = level >= levels.FAIR_CONTRACTS
+        state.has_profit_totals = level >= levels.PROFIT_TOTALS
         if not state.is_fair:
             return
         for wallet in state.wallets.values():

@@ -125,7 +125,7 @@ class Settings:
         bookings.book(movement_report(wallet.account, asset, movement, command=self._reports.command))
         self._reports.add(bookings.reports[0], is_in_answer=False)
         state.transferred += amount
-        state.credit(state.keep_wallet(wallet), amount)
+        state.credit_unearned(state.keep_wallet(wallet), amount)
         self._reports.event(FuturesEvent.TRANSFER, wallet, amount, command)
         return Reason.NONE
 

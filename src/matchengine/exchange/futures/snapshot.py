@@ -4,6 +4,7 @@
 
     futures     = count | contract* ; if count is not 0: count | wallet*, by account | count | order*, by id
                   | count | conditional*, by id | timers*, for each contract, from the level FAIR_CONTRACTS on
+                  | unearned, from the level PROFIT_TOTALS on
     contract    = instrument | pinned mark | funding rate | funding time | bytes of terms | count
                   | (time | rate | mark)*
     wallet      = account | cross wallet | update time | is hedged | is exempt | count | (contract | leverage)*
@@ -12,6 +13,7 @@
     order       = order id | position side | flags | linked order id
     conditional = order id | position side | flags | entry time | best price | bytes of its command | bytes of its text
     timers      = count | (account | time)*, by account
+    unearned    = count | (account | quotient | remainder)*, by account: the sum, divided by 2**64
 
 Every number is an i128, and bytes follow their count.  All else follows from this and from the books.
 """
@@ -47,10 +49,12 @@ from matchengine.exchange.instruments import InstrumentTable
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, CommandType, FuturesFlag, PositionSide
 
 #: Of a wallet with one position, or of an order.
-_ROW_BYTES: Final = 20 * AMOUNT_BYTES
+_ROW_BYTES: Final = 23 * AMOUNT_BYTES
 
 #: A wallet can hold all of its asset, and no profit gets this far beyond that.  Larger sums could overflow 128 bits.
 _MAX_SUM: Final = MAX_AMOUNT_UNITS + 2**124
+#: The same money can be lost and transferred in again and again, so an unearned sum is stored as two numbers.
+_UNEARNED_DIVISOR: Final = 2**64
 _MAX_BYTES: Final = 4096
 _CHUNK_BYTES: Final = 2**20
 _MAX_ACCOUNT: Final = 2**32 - 1
@@ -61,7 +65,7 @@ _PIECE: Final = 256
 
 def freeze(state: State, *, with_timers: bool) -> list[bytes]:
     """The present state, in chunks of at most 1 MiB."""
-    packed = b"".join(chain(_rows(state), _timer_rows(state) if with_timers else ()))
+    packed = b"".join(chain(_rows(state), _timer_rows(state) if with_timers else (), _unearned_rows(state)))
     return [packed[at : at + _CHUNK_BYTES] for at in range(0, len(packed), _CHUNK_BYTES)]
 
 
@@ -105,6 +109,13 @@ def _timer_rows(state: State) -> Iterator[bytes]:
     for market in state.markets.values():
         yield _numbers(len(market.cancel_timers))
         yield from (_numbers(*each) for each in market.cancel_timers.highs())
+
+
+def _unearned_rows(state: State) -> Iterator[bytes]:
+    if state.markets and state.has_profit_totals:
+        sums = sorted((each.account, each.unearned) for each in state.wallets.values() if each.unearned is not None)
+        yield _numbers(len(sums))
+        yield from (_numbers(account, *divmod(unearned, _UNEARNED_DIVISOR)) for account, unearned in sums)
 
 
 def _wallet_rows(wallet: Wallet) -> Iterator[bytes]:
@@ -155,7 +166,7 @@ class Loader:
                 yield
 
     def load_timers(self) -> Iterator[None]:
-        """Read the cancel timers, which end the part."""
+        """Read the cancel timers."""
         for market in self._state.markets.values():
             account = -1
             for place in range(self._number("count of timers")):
@@ -163,6 +174,21 @@ class Loader:
                 market.cancel_timers.set(account, high=self._number("time", 1))
                 if not place % _PIECE:
                     yield
+
+    def load_unearned(self) -> Iterator[None]:
+        """Read the unearned sums of wallets, which end the part."""
+        if not self._state.markets:
+            return
+        account = -1
+        for place in range(self._number("count of unearned sums")):
+            account = self._number("account", account + 1, _MAX_ACCOUNT)
+            if account not in self._state.wallets:
+                raise ValueError(f"snapshot: futures: account {account} has an unearned sum without a wallet")
+            quotient = self._sum("unearned quotient")
+            remainder = self._number("unearned remainder", 0, _UNEARNED_DIVISOR - 1)
+            self._state.wallets[account].unearned = quotient * _UNEARNED_DIVISOR + remainder
+            if not place % _PIECE:
+                yield
 
     def _number(self, name: str, lowest: int = 0, highest: int = MAX_INT64) -> int:
         number = unpack_amount(self._take(AMOUNT_BYTES))

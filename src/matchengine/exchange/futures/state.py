@@ -54,6 +54,8 @@ class State:
     def __init__(self) -> None:
         #: Whether the level FAIR_CONTRACTS is in force.
         self.is_fair = False
+        #: Whether the level PROFIT_TOTALS is in force.
+        self.has_profit_totals = False
         #: Of the batch under way, or of the last one.
         self.time = 0
         #: By the numbers of their instruments.
@@ -100,7 +102,7 @@ class State:
 
     def wallet(self, account: int) -> Wallet:
         """An account's wallet.  A new one is part of the state only after :meth:`keep_wallet`."""
-        return self.wallets.get(account) or Wallet(account)
+        return self.wallets.get(account) or Wallet(account, unearned=0 if self.has_profit_totals else None)
 
     def keep_wallet(self, wallet: Wallet) -> Wallet:
         """Make a wallet part of the state, and return it."""
@@ -150,6 +152,12 @@ class State:
         wallet.cross += amount
         wallet.update_time = self.time
         self.changed.add(wallet.account)
+
+    def credit_unearned(self, wallet: Wallet, amount: int) -> None:
+        """Add an amount that is no profit to a cross wallet."""
+        self.credit(wallet, amount)
+        if wallet.unearned is not None:
+            wallet.unearned += amount
 
     def isolate(self, position: Position, amount: int) -> None:
         """Move an amount from the cross wallet to the wallet of an isolated position."""

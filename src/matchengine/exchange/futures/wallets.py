@@ -88,11 +88,23 @@ class ConditionalOrder(msgspec.Struct, eq=False):
 class Wallet:
     """An account's cross wallet, its choices, and every position that it has had."""
 
-    __slots__ = ("account", "cross", "is_exempt", "is_hedged", "isolated", "leverages", "positions", "update_time")
+    __slots__ = (
+        "account",
+        "cross",
+        "is_exempt",
+        "is_hedged",
+        "isolated",
+        "leverages",
+        "positions",
+        "unearned",
+        "update_time",
+    )
 
-    def __init__(self, account: int) -> None:
+    def __init__(self, account: int, unearned: int | None = None) -> None:
         self.account = account
         self.cross = 0
+        #: Its net transfers and the fees that it has collected; None in a wallet from below the level PROFIT_TOTALS.
+        self.unearned = unearned
         self.update_time = 0
         self.is_hedged = False
         self.is_exempt = False

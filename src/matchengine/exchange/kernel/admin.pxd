@@ -92,6 +92,7 @@ cdef inline int set_position(Position* row, position) except -1:
     row.fees, row.fee_rounding, row.quote_fees = _sum(position.fees), position.fee_rounding, _sum(position.quote_fees)
     row.max_order_quantity, row.max_order_notional = position.max_order_quantity, position.max_order_amount
     row.max_position = position.max_position
+    row.base_fees, row.has_base_fees = _sum(position.base_fees), position.has_base_fees
     return 0
 
 

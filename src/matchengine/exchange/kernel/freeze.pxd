@@ -125,6 +125,10 @@ cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) n
         position.lots[BUY], position.notionals[BUY], position.lots[SELL], position.notionals[SELL], position.fees,
         position.quote_fees, position.fee_rounding,
     )
+    if state.level >= PROFIT_TOTALS:
+        (<SavedBaseFees*> extend(out, sizeof(SavedBaseFees)))[0] = SavedBaseFees(
+            position.base_fees, position.has_base_fees
+        )
     return slot + 1 if slot < state.pools.positions.count else 0
 
 

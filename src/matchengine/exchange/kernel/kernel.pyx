@@ -238,6 +238,9 @@ cdef class Kernel:
         self.state.last_trade_id += 1
         return self.state.last_trade_id
 
+    def account_count(self):
+        return self.state.listed_accounts
+
     def has_room_for(self, uint32_t account):
         return not check.is_one_too_many(&self.state, names.find_account(&self.state, account))
 
@@ -248,11 +251,11 @@ cdef class Kernel:
                 new += 1
         return not new or self.state.listed_accounts + new <= MAX_ACCOUNTS
 
-    def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, exact_fee, quote_fee):
+    def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, exact_fee, quote_fee, base_fee):
         cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)
         if slot:
             old = _position_of(position_at(&self.state, slot))
-            new = positions.unbooked(old, side, lots, notional, exact_fee, quote_fee)
+            new = positions.unbooked(old, side, lots, notional, exact_fee, quote_fee, base_fee)
             admin.set_position(position_at(&self.state, slot), new)
 
     # --- the state as a whole ----------------------------------------------------------------

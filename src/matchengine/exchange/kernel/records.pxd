@@ -144,6 +144,11 @@ cdef packed struct SavedPosition:
     Sum quote_fees
     int32_t fee_rounding
 
+# Follows each SavedPosition from the level PROFIT_TOTALS on.
+cdef packed struct SavedBaseFees:
+    Sum base_fees
+    uint8_t has_base_fees
+
 cdef packed struct SavedAssets:
     uint32_t instrument, base, quote, fee_account, is_fee_received, max_fee
     uint128_t base_per_lot, quote_per_amount

@@ -115,6 +115,8 @@ cdef inline void _book(
         reserve.attach(state, order, names.add_position(state, order.account, order.instrument))
     cdef Position* position = position_at(state, order.position)
     fill.position, fill.fee, fill.fee_rounding = position, 0, 0
+    if not position.has_base_fees and state.level >= PROFIT_TOTALS:
+        position.has_base_fees = _is_zero(&position.lots[BUY]) and _is_zero(&position.lots[SELL])
     add_to(&position.lots[order.side], fill.quantity)
     add_to(&position.notionals[order.side], notional)
     if not order.balance:
@@ -127,6 +129,13 @@ cdef inline void _book(
     elif fill.settlement.fee_asset == instrument.assets.quote:
         add_to(&position.quote_fees, fill.settlement.fee)
         position.quote_fees.high -= fill.settlement.fee < 0
+    elif position.has_base_fees:
+        add_to(&position.base_fees, fill.settlement.fee)
+        position.base_fees.high -= fill.settlement.fee < 0
+
+
+cdef inline bint _is_zero(const Sum* total) noexcept:
+    return not (total.low or total.high)
 
 
 cdef inline void _add_to_day(const State* state, Instrument* instrument, int64_t price, int64_t quantity) noexcept:

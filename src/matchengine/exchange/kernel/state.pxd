@@ -110,6 +110,9 @@ cdef struct Position:
     Sum fees, quote_fees
     # The millionths by which ``fees`` is rounded up.
     int32_t fee_rounding
+    # The fees in the base asset are summed only if the first fill came at the level PROFIT_TOTALS.
+    bint has_base_fees
+    Sum base_fees
 
 cdef struct Balance:
     # ``next`` is for a snapshot, which sorts them.

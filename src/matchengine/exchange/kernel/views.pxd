@@ -131,7 +131,7 @@ cdef inline tuple position(const Position* row):
     return (
         _integer(row.lots[BUY]), _integer(row.notionals[BUY]), _integer(row.lots[SELL]), _integer(row.notionals[SELL]),
         _integer(row.fees), row.max_order_quantity, row.max_order_notional, row.max_position, _integer(row.quote_fees),
-        row.fee_rounding,
+        row.fee_rounding, _integer(row.base_fees), row.has_base_fees,
     )
 
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
+from matchengine.exchange import levels
 from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.positions import booked
 from matchengine.exchange.queries import Position
@@ -156,12 +158,16 @@ class Accounts:
 
     # --- settle ----------------------------------------------------------------------------
 
-    def settle(self, order: Order, price: int, quantity: int, exact_fee: int, quote_fee: int) -> Booking | None:
+    def settle(
+        self, order: Order, price: int, quantity: int, exact_fee: int, quote_fee: int, base_fee: int, level: int
+    ) -> Booking | None:
         """Book a fill in its account's position; None for an account that has no room for one."""
         self.admit(order.account)
         if order.account in self.excess:
             return None
         old = self.position(order.account, order.instrument)
-        new = booked(old, order.side, quantity, price * quantity, exact_fee, quote_fee)
+        if level >= levels.PROFIT_TOTALS and not (old.bought or old.sold):
+            old = replace(old, has_base_fees=True)
+        new = booked(old, order.side, quantity, price * quantity, exact_fee, quote_fee, base_fee)
         self.positions[order.account, order.instrument] = new
         return Booking(exact_fee=exact_fee, position=new.bought - new.sold)

@@ -196,6 +196,9 @@ class ReferenceBooks:
         self.state.last_trade_id += 1
         return self.state.last_trade_id
 
+    def account_count(self) -> int:
+        return len(self.state.accounts.sequences)
+
     def has_room_for(self, account: int) -> bool:
         return self.state.accounts.has_room_for(account)
 
@@ -203,11 +206,19 @@ class ReferenceBooks:
         return self.state.accounts.has_room_for_all(accounts)
 
     def unbook(
-        self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
+        self,
+        account: int,
+        instrument: int,
+        side: int,
+        lots: int,
+        notional: int,
+        exact_fee: int,
+        quote_fee: int,
+        base_fee: int,
     ) -> None:
         old = self.position(account, instrument)
         if old:
-            new = unbooked(old, side, lots, notional, exact_fee, quote_fee)
+            new = unbooked(old, side, lots, notional, exact_fee, quote_fee, base_fee)
             self.state.accounts.positions[account, instrument] = new
 
     # --- the state as a whole ----------------------------------------------------------------

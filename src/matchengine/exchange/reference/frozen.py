@@ -279,11 +279,17 @@ def _position(account: int, instrument: int, position: Position, level: int) -> 
         position.max_order_amount,
         position.max_position,
     ]
-    # In two's complement.  Only a damaged snapshot brings sums that exceed their bytes.
-    fields += [(each % 256**snapshot.SUM_BYTES).to_bytes(snapshot.SUM_BYTES, "little") for each in sums]
+    fields += map(_sum, sums)
     if level >= levels.RUNNING_FEES:
         fields.append(position.fee_rounding)
+    if level >= levels.PROFIT_TOTALS:
+        fields += _sum(position.base_fees), position.has_base_fees
     return snapshot.position_layout(level).pack(*fields)
+
+
+def _sum(total: int) -> bytes:
+    # In two's complement.  Only a damaged snapshot brings sums that exceed their bytes.
+    return (total % (1 << 8 * snapshot.SUM_BYTES)).to_bytes(snapshot.SUM_BYTES, "little")
 
 
 def _assets(instrument: int, assets: InstrumentAssets) -> bytes:

@@ -519,16 +519,21 @@ class Matching:
         """Add a fill to its account's position.  Without assets, its fee is only counted there, and never paid."""
         exact_fee = 0
         quote_fee = 0
+        base_fee = 0
         if book.assets and fill.settlement:
             if fill.settlement.fee_asset == book.assets.quote:
                 quote_fee = fill.settlement.fee
+            else:
+                base_fee = fill.settlement.fee
         else:
             notional = fill.price * fill.quantity
             rate = book.rules[Rule.TAKER_FEE if fill.liquidity == Liquidity.TAKER else Rule.MAKER_FEE]
             exact_fee = notional * rate
             if self._state.level < levels.RUNNING_FEES:
                 exact_fee = fee_of(notional, rate) * WHOLE_RATE
-        return self._state.accounts.settle(order, fill.price, fill.quantity, exact_fee, quote_fee)
+        return self._state.accounts.settle(
+            order, fill.price, fill.quantity, exact_fee, quote_fee, base_fee, self._state.level
+        )
 
     def _take_shown(self, book: OrderBook, maker: Order, quantity: int) -> None:
         """A part of a resting order has traded."""
