@@ -18,7 +18,7 @@ class Paging(_message.Message):
     def __init__(self, limit: _Optional[int] = ..., after: _Optional[bytes] = ..., newest: _Optional[bool] = ...) -> None: ...
 
 class ReportQuery(_message.Message):
-    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id", "packed", "events")
+    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id", "packed", "events", "before_order_id")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +34,7 @@ class ReportQuery(_message.Message):
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     all_accounts: bool
@@ -49,7 +50,8 @@ class ReportQuery(_message.Message):
     cl_ord_id: int
     packed: bool
     events: bool
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ..., packed: _Optional[bool] = ..., events: _Optional[bool] = ...) -> None: ...
+    before_order_id: int
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ..., packed: _Optional[bool] = ..., events: _Optional[bool] = ..., before_order_id: _Optional[int] = ...) -> None: ...
 
 class ReportPage(_message.Message):
     __slots__ = ("reports", "next", "more", "complete_since", "index", "has_loss", "packed", "busted_trade_ids")

@@ -11,7 +11,7 @@ from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gatew
 from tests.venue.client.scripted_nodes import Node, T, serving
 
 from matchengine import ExchangeReader
-from matchengine.gateways.fix import trade_capture
+from matchengine.gateways.fix import outcomes, trade_capture
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.link import FixLink
 from matchengine.v1 import exchange_pb2 as pb
@@ -166,6 +166,22 @@ async def test_what_is_beyond_the_retention_is_never_called_unknown(desk, exchan
         at.alice.header.append((97, "Y"))
         at.send("D", "filled", {60: "19700101-00:00:00"})
         assert GONE in (await at.hear(1, (58,)))[0]
+
+
+async def test_an_order_that_was_lost_after_the_cut_is_executed_once_when_it_is_resent(
+    desk, exchange_node, monkeypatch
+):
+    # As if the cut were a minute old.
+    monkeypatch.setattr(outcomes, "_DELAY", -60 * 10**9)
+    async with desk() as at:
+        at.send("D", "old")
+        await at.hear(1)
+        lose_the_past(exchange_node)
+        await move(at)
+        at.alice.header.append((97, "Y"))
+        for exec_type in "0I":
+            at.send("D", "lost")
+            assert await at.hear(1, (150, 11)) == [f"{exec_type} lost"]
 
 
 @pytest.mark.parametrize(

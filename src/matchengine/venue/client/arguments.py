@@ -194,6 +194,8 @@ class PageArguments(TypedDict, total=False):
     after: bytes
     #: The last rows instead of the first.
     newest: bool
+    #: Leave out the rows that are beyond the retention, instead of raising GapError.  Lost entries still raise it.
+    skip_expired: bool
 
 
 class ReportArguments(PageArguments, total=False):
@@ -206,6 +208,8 @@ class ReportArguments(PageArguments, total=False):
     #: From this id on.
     first_order_id: int
     first_trade_id: int
+    #: Only orders with a lower id.  Nodes up to 0.8.0 ignore this.
+    before_order_id: int
     #: Only fills.
     executions: bool
     #: Only the reports that are about no order: movements of money, and the events of futures.

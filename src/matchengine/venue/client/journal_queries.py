@@ -1,7 +1,8 @@
 """Queries of the journal, from the node that keeps most of what they ask for.
 
 Rules of this file.  The first page is empty only if no row exists.  A page lacks rows only if the query has named
-neither a beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError.
+neither a beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError, unless the caller
+has passed ``skip_expired`` and the journal has lost nothing within its retention.
 """
 
 from __future__ import annotations
@@ -120,7 +121,9 @@ class JournalQueries:
             page.complete_since = complete_since = max(complete_since, page.complete_since)
             page.has_loss = has_loss = has_loss or page.has_loss
             has_rows = getattr(page, rows) or (isinstance(page, pb.ReportPage) and page.packed.full)
-            if complete_since and (must_be_whole or (is_first and not (has_rows or page.more))):
+            is_empty = is_first and not (has_rows or page.more)
+            may_skip = arguments.get("skip_expired") and not has_loss
+            if complete_since and (must_be_whole or is_empty) and not may_skip:
                 raise no_longer_kept(what, complete_since, has_loss=has_loss)
             if has_rows or not page.more:
                 return page
@@ -134,7 +137,13 @@ def _names_beginning(query: Any) -> bool:
 
 
 def _range(
-    *, since: Time | None = None, until: Time | None = None, limit: int = 0, after: bytes = b"", newest: bool = False
+    *,
+    since: Time | None = None,
+    until: Time | None = None,
+    limit: int = 0,
+    after: bytes = b"",
+    newest: bool = False,
+    skip_expired: bool = False,  # noqa: ARG001 - it is not sent to the node
 ) -> dict[str, Any]:
     """The fields that all queries have."""
     if not 0 <= limit <= MAX_PAGE_ROWS:

@@ -17,7 +17,6 @@ import msgspec
 from msgspec.structs import replace
 
 from matchengine.errors import InputError
-from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal.cursors import sequence_at
 from matchengine.venue.journal.loops import loops
@@ -66,14 +65,17 @@ class ReportQuery(msgspec.Struct, frozen=True, kw_only=True):
     order_id: int = 0
     cl_ord_id: int = 0
     first_order_id: int = 0
+    before_order_id: int = 0
     first_trade_id: int = 0
     executions: bool = False
     events: bool = False
 
     def instrument_mask(self) -> bytes:
         """The ``instruments`` of a Match."""
-        wanted = bytearray(MAX_INSTRUMENTS + 1 if self.instruments is not None else 0)
-        for number in self.instruments or ():
+        if self.instruments is None:
+            return b""
+        wanted = bytearray(max(self.instruments, default=0) + 1)
+        for number in self.instruments:
             wanted[number] = 1
         return bytes(wanted)
 

@@ -99,7 +99,7 @@ def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -
     if not last:
         return with_gaps(view, Page([], paging.after), gaps_within(view, gaps, match), query)
     order = unpack_full_report(last)
-    match = replace(match, key=order.account, last_order_id=order.order_id)
+    match = replace(match, key=order.account, last_order_id=min(match.last_order_id, order.order_id))
     match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
     parts = {*_entered(view.parts, [order.order_id]), *_with_old_orders(view, view.parts, [order.order_id])}
     page, passed = yield from read_page(view, partial(filter, parts.__contains__), match, paging, _read_reports)
@@ -178,6 +178,7 @@ def _report_match(query: ReportQuery, until: int) -> Match:
         match_of(query, until),
         key=ANY if query.account is None else query.account,
         first_order_id=min(query.first_order_id, MAX_INT64),
+        last_order_id=min(query.before_order_id - 1, MAX_INT64) if query.before_order_id else MAX_INT64,
         instruments=query.instrument_mask(),
     )
 

@@ -23,11 +23,11 @@ from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuer
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition, instruments_with
-from matchengine.venue.server.packed_reports import set_packed
+from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_movements import wire_movements
-from matchengine.venue.typed_records import Assets, add_reports, add_trades, full_rows, trade_rows
+from matchengine.venue.typed_records import add_reports, add_trades, full_rows, trade_rows
 
 if TYPE_CHECKING:
     from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
@@ -99,10 +99,11 @@ class JournalPages:
 
     async def add_reports(self, reports: RepeatedCompositeFieldContainer[Report], rows: Sequence[bytes]) -> None:
         """Add full reports to a message, and mark the fills that have been busted."""
-        engine, assets = self._engine, self._assets()
+        engine = self._engine
 
         def add(some: Sequence[bytes]) -> None:
-            add_reports(reports, full_rows(b"".join(some), engine.instruments, assets))
+            records = b"".join(some)
+            add_reports(reports, full_rows(records, *named_in(engine, records)))
             for place, row in enumerate(some, -len(some)):
                 if row[0] == ExecType.TRADE and engine.is_busted(reports[place].trade_id):
                     reports[place].busted = True
@@ -128,6 +129,7 @@ class JournalPages:
             order_id=request.order_id,
             cl_ord_id=request.cl_ord_id or _cl_ord_id(request.client_id),
             first_order_id=request.first_order_id,
+            before_order_id=request.before_order_id,
             first_trade_id=request.first_trade_id,
             executions=request.executions,
             events=request.events,
@@ -154,15 +156,18 @@ class JournalPages:
 
     async def movements(self, request: pb.MovementQuery, index: int) -> pb.MovementPage:
         """A page of movements."""
-        query, engine, assets, number = self._query(request), self._engine, self._assets(), ANY
+        query = self._query(request)
+        engine = self._engine
+        number = ANY
         if request.asset:
             if (asset := engine.find_asset(request.asset)) is None:
                 raise NotFoundError(f"asset: {request.asset[: MAX_NAME_BYTES + 1]!r} does not exist")
             number = asset.number
         found = await self._search(queries.movements, query, self._paging(request.paging), self._exchange.index, number)
+        assets = {row.asset: engine.assets[row.asset - 1] for row in found.rows}
         page = pb.MovementPage(index=index, **self._ends(found))
         await self._translate(
-            found.rows, lambda some: page.movements.extend(wire_movements(some, engine.instruments, assets))
+            found.rows, lambda some: page.movements.extend(wire_movements(some, engine.instrument, assets))
         )
         return page
 
@@ -228,9 +233,6 @@ class JournalPages:
         """All that have had a symbol, in their order; NotFoundError if there is none."""
         find_definition(self._engine, symbol)
         return instruments_with(self._engine, symbol)
-
-    def _assets(self) -> Assets:
-        return {each.number: each for each in self._engine.assets}
 
     def _paging(self, paging: pb.Paging) -> Paging:
         cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]

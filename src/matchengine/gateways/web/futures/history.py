@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing
+from functools import partial
 from typing import Final, TypeVar
 
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.refusals import MAX_PERIOD_NS
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import NS_IN_MS
-from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, in_time, period
+from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, in_time, period, skips_expired
 from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, next_after
 from matchengine.venue.client.packed_pages import page_rows
@@ -42,6 +43,7 @@ async def read_history(
 
     A list that ``is_bounded`` covers at most 7 days at Binance, also without an ``endTime``.
     """
+    query = partial(query, skip_expired=skips_expired(futures.server, call))
     limit = limit or call.parameters.limit(DEFAULT_ROWS, MAX_ROWS)
     clock = futures.server.clock
     since, until = period(call.parameters, clock)

@@ -14,7 +14,7 @@ from matchengine.gateways.web.futures.order_requests import conditional_target, 
 from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER
 from matchengine.gateways.web.server.call import Call
-from matchengine.gateways.web.server.paging import first_id, in_time, not_known, period
+from matchengine.gateways.web.server.paging import first_id, in_time, not_known, period, skips_expired
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.order_checks import find_order
 from matchengine.venue.client.packed_pages import open_rows, page_rows
@@ -40,7 +40,7 @@ async def _book_order(futures: Futures, call: Call) -> ReportRow:
     found = await find_order(futures.server.reader_of(call), *target)
     order = state_of(found)
     if not _is_of_book(order):
-        raise not_known(target, found, "an order in the book")
+        raise await not_known(futures.server, call, target, found, "an order in the book")
     return order
 
 
@@ -100,7 +100,9 @@ async def amendments(futures: Futures, call: Call) -> list[dict[str, Any]]:
     order = await _book_order(futures, call)
     reader = futures.server.reader_of(call)
     async with in_time():
-        pages = reader.pages(reader.past_reports, order_id=order.order_id)
+        pages = reader.pages(
+            reader.past_reports, order_id=order.order_id, skip_expired=skips_expired(futures.server, call)
+        )
         reports = [report async for page in pages for report in page_rows(page)]
     since, until = period(call.parameters, futures.server.clock)
     rows = []
@@ -153,7 +155,7 @@ async def conditional_status(futures: Futures, call: Call) -> dict[str, Any]:
     conditional_id = terms_of(order).linked_order_id
     if target.client_id and conditional_id and (ended := await _read(reader, conditional_id)):
         return answers.conditional(ended, order)
-    raise not_known(target, found, "a conditional order")
+    raise await not_known(futures.server, call, target, found, "a conditional order")
 
 
 async def open_conditional_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:

@@ -107,9 +107,13 @@ class LastTrade(NamedTuple):
 
 
 class MarketHistory:
-    """Reads what the markets have traded.  A ``sequence`` is the market's present one, or None if it is not known."""
+    """Reads what the markets have traded.  A ``sequence`` is the market's present one, or None if it is not known.
 
-    def __init__(self, reader: ExchangeReader) -> None:
+    Binance always has a current candle.  So ``as_binance`` makes one of the remaining trades if its first have expired.
+    """
+
+    def __init__(self, reader: ExchangeReader, *, as_binance: bool = False) -> None:
+        self.as_binance = as_binance
         self._reader = reader
         self.forget()
 
@@ -187,9 +191,35 @@ class MarketHistory:
     async def kept_candles(
         self, last: LastTrade, interval: str, since_ms: int, until_ms: int, limit: int
     ) -> list[Candle]:
-        """The candles of a period, from the first that is kept whole; GapError if there is none."""
+        """The candles of a period, from the first that is kept whole; GapError if there is none.
+
+        With ``as_binance``, they begin with the candle in which the journal begins, and there may be none.
+        """
+        since_ms = first_start(interval, since_ms)
         read = partial(self.candles, last, interval, until_ms=until_ms, limit=limit)
-        return await where_kept(read, interval, first_start(interval, since_ms), until_ms)
+        if not self.as_binance:
+            return await where_kept(read, interval, since_ms, until_ms)
+        cut: list[Candle] = []
+        while since_ms <= until_ms:
+            try:
+                return [*cut, *await read(since_ms)][:limit]
+            except GapError as error:
+                start_ms = max(since_ms, interval_start(interval, milliseconds(error.complete_since)))
+            since_ms = next_start(interval, start_ms)
+            cut = await self._remains(last, start_ms, since_ms) if start_ms <= until_ms else []
+        return cut
+
+    async def _remains(self, last: LastTrade, start_ms: int, end_ms: int) -> list[Candle]:
+        """One candle of the trades that are kept of an interval, or none if its price is not known."""
+
+        async def read(since_ms: int) -> Sequence[Candle]:
+            return await self._lists.ask(self._read_one, last.symbol, since_ms, end_ms, 0) if since_ms < end_ms else []
+
+        if milliseconds(last.trade.exchange_time) >= end_ms:
+            pieces = await where_kept(read, "1s", start_ms, None)
+        else:
+            pieces = [await self.window(last, start_ms)] if last.trade.price else []
+        return [joined(start_ms, pieces)] if pieces else []
 
     async def _pieces(self, last: LastTrade, interval: str, since_ms: int, until_ms: int, limit: int) -> list[Candle]:
         """The trades of these candles, in sums of which each lies within one interval."""

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import GapError, MatchEngineError
 from matchengine.gateways.web.market import market_answers as answers
 from matchengine.gateways.web.market import market_tickers as tickers
 from matchengine.gateways.web.market import markets
@@ -23,7 +23,15 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
-from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, period, read_rows
+from matchengine.gateways.web.server.paging import (
+    DEFAULT_ROWS,
+    MAX_ROWS,
+    first_id,
+    in_time,
+    period,
+    read_rows,
+    skips_expired,
+)
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -122,14 +130,22 @@ async def trades(product: Product, call: Call, *, are_aggregates: bool = False) 
     found: Sequence[pb.Trade]
     if first or parameters.has("startTime") or parameters.has("endTime"):
         query = partial(product.server.reader.past_trades, symbol, first_trade_id=first)
-        found = await read_rows(query, lambda page: page.trades, parameters, first, product.server.clock)
+        found = await read_rows(product.server, call, query, lambda page: page.trades, first)
     else:
-        async with in_time():
-            limit = parameters.limit(DEFAULT_ROWS, MAX_ROWS)
-            found = await product.market_data.history.last_trades(
-                symbol, limit, await product.market_data.sequence_of(symbol)
-            )
+        found = await _last_trades(product, call, symbol)
     return [*map(answers.aggregate_row if are_aggregates else answers.trade_row, found)]
+
+
+async def _last_trades(product: Product, call: Call, symbol: str) -> Sequence[pb.Trade]:
+    market_data = product.market_data
+    limit = call.parameters.limit(DEFAULT_ROWS, MAX_ROWS)
+    try:
+        async with in_time():
+            return await market_data.history.last_trades(symbol, limit, await market_data.sequence_of(symbol))
+    except GapError:
+        if skips_expired(product.server, call):
+            return []
+        raise
 
 
 async def candles(product: Product, call: Call, name: str = "symbol", max_rows: int = MAX_ROWS) -> list[list[Any]]:
@@ -154,8 +170,18 @@ async def candles(product: Product, call: Call, name: str = "symbol", max_rows: 
     read = partial(
         product.market_data.charts.rows, ChartKey(symbol, interval, limit), until_ms=until, sequence=sequence
     )
+    history = product.market_data.history
     # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
-    rows = await (read(since) if start_ns else where_kept(read, interval, since, until))
+    must_be_whole = bool(start_ns) and not history.as_binance
+    try:
+        rows = await (read(since) if must_be_whole else where_kept(read, interval, since, until))
+    except GapError:
+        if not history.as_binance:
+            raise
+        # A closed candle that lacks trades would pass for a true one, so only the current candle is left.
+        last = await history.last_trade(symbol, sequence)
+        current = await history.kept_candles(last, interval, max(since, interval_start(interval, now_ms)), until, 1)
+        rows = [answers.candle_row(candle, interval) for candle in current]
     sums = product.market_data.recorded_sums(symbol)
     return sums.in_rows(rows, now_ms) if sums else rows
 

@@ -197,11 +197,11 @@ async def feed_of(market_data: MarketData, wanted: StreamName) -> SharedFeed:
     if wanted.stream in TICKER_STREAMS:
         return market_data.tickers.get(symbol)
     if wanted.stream.startswith(KLINE):
-        # The client has to hear of it if the present candle is not kept whole.
+        # The client has to hear of it if the journal cannot give the present candle.
         history = market_data.history
         interval = interval_of(wanted.stream)
         now = market_data.server.clock.now_ms()
-        await history.candles(await history.last_trade(symbol), interval, interval_start(interval, now), now, 1)
+        await history.kept_candles(await history.last_trade(symbol), interval, interval_start(interval, now), now, 1)
     return market_data.books.get(symbol) if wanted.is_of_book else market_data.trades.get(symbol)
 
 

@@ -5,14 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, TIMEOUT, ApiError
+from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.order_terms import Target
+from matchengine.gateways.web.server.page_limits import is_page
 from matchengine.gateways.web.server.parameters import Parameters
+from matchengine.gateways.web.server.server import Server
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import no_longer_kept
 
@@ -37,11 +41,20 @@ def period(parameters: Parameters, clock: GatewayClock) -> tuple[int | None, int
     return since, max((end_ms + 1) * NS_IN_MS, since or 0)
 
 
-def not_known(target: Target, found: pb.OrderResponse, what: str) -> Exception:
+def skips_expired(server: Server, call: Call) -> bool:
+    """Whether rows beyond the retention count as absent, as at Binance.  The page tells people why rows are missing."""
+    return server.as_binance and not is_page(call.client)
+
+
+async def not_known(server: Server, call: Call, target: Target, found: pb.OrderResponse, what: str) -> Exception:
     """The error of a query that has ``found`` nothing, or not ``what`` it asks for."""
     # From the first nanosecond on, nothing is missing.
     if not found.order_id and found.known_since > 1:
-        return no_longer_kept(str(target), found.known_since)
+        if not skips_expired(server, call):
+            return no_longer_kept(str(target), found.known_since)
+        # A damaged journal may lack an order of a moment ago, which the client would place again.  Then this raises.
+        client_id = "" if target.number else target.client_id
+        await server.reader_of(call).past_orders(order_id=target.number, cl_ord_id=client_id, skip_expired=True)
     return target.not_there(NO_SUCH_ORDER, what)
 
 
@@ -56,15 +69,12 @@ async def in_time() -> AsyncIterator[None]:
 
 
 async def read_rows(
-    query: Callable[..., Awaitable[Any]],
-    rows_of: Callable[[Any], Sequence[T]],
-    parameters: Parameters,
-    first: int,
-    clock: GatewayClock,
+    server: Server, call: Call, query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], first: int
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
-    limit = parameters.limit(DEFAULT_ROWS, MAX_ROWS)
-    since, until = period(parameters, clock)
+    query = partial(query, skip_expired=skips_expired(server, call))
+    limit = call.parameters.limit(DEFAULT_ROWS, MAX_ROWS)
+    since, until = period(call.parameters, server.clock)
     if since is not None and since == until:
         return []
     rows: list[T] = []

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
 from itertools import pairwise
-from operator import attrgetter
 from typing import Any
 
 from matchengine.errors import GapError
@@ -15,7 +13,15 @@ from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, ApiError, 
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import milliseconds
 from matchengine.gateways.web.server.order_terms import Target, target_of
-from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, not_known, read_rows
+from matchengine.gateways.web.server.paging import (
+    DEFAULT_ROWS,
+    MAX_ROWS,
+    first_id,
+    in_time,
+    not_known,
+    read_rows,
+    skips_expired,
+)
 from matchengine.gateways.web.spot import binance_forms as forms
 from matchengine.gateways.web.spot import commissions, last_updates
 from matchengine.gateways.web.spot import order_answers as answers
@@ -33,13 +39,13 @@ from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportType
 
 
-async def _known_order(reader: ExchangeReader, target: Target) -> pb.OrderResponse:
-    found = await find_order(reader, *target)
+async def _known_order(spot: Spot, call: Call, target: Target) -> pb.OrderResponse:
+    found = await find_order(spot.server.reader_of(call), *target)
     if found.order_id and target.client_id in ("", client_id(found)):
         return found
     if found.order_id and target.number:
         raise _ids_differ(target)
-    raise not_known(target, found, "a known order")
+    raise await not_known(spot.server, call, target, found, "a known order")
 
 
 def _ids_differ(target: Target) -> ApiError:
@@ -50,22 +56,21 @@ def _ids_differ(target: Target) -> ApiError:
 @binance_form(forms.order)
 async def status(spot: Spot, call: Call) -> dict[str, Any]:
     """An order, open or not."""
-    reader = spot.server.reader_of(call)
     target = target_of(call.parameters)
     if spot.as_binance and target.client_id:
-        return await _by_either_client_id(spot, reader, target)
-    return await _queried(reader, target)
+        return await _by_either_client_id(spot, call, target)
+    return await _queried(spot, call, target)
 
 
-async def _by_either_client_id(spot: Spot, reader: ExchangeReader, target: Target) -> dict[str, Any]:
+async def _by_either_client_id(spot: Spot, call: Call, target: Target) -> dict[str, Any]:
     """An order by its own client id, which Binance is seen to keep, or by its cancel's, as Binance documents."""
     lookup = target
     if target.number:
         lookup = target._replace(client_id="")
-    elif canceled_id := spot.cancel_ids.find_order(ChosenId(reader.account, target.symbol, target.client_id)):
-        namesake = await find_order(reader, *target)
+    elif canceled_id := spot.cancel_ids.find_order(ChosenId(call.account, target.symbol, target.client_id)):
+        namesake = await find_order(spot.server.reader_of(call), *target)
         lookup = Target(target.symbol, max(canceled_id, namesake.order_id), "")
-    order = await _queried(reader, lookup)
+    order = await _queried(spot, call, lookup)
     client_ids = {order["clientOrderId"]}
     if order["status"] == "CANCELED":
         client_ids.add(spot.cancel_ids.of_order(order["orderId"]))
@@ -76,11 +81,11 @@ async def _by_either_client_id(spot: Spot, reader: ExchangeReader, target: Targe
     raise target.not_there(NO_SUCH_ORDER, "a known order")
 
 
-async def _queried(reader: ExchangeReader, target: Target) -> dict[str, Any]:
-    found = await _known_order(reader, target)
+async def _queried(spot: Spot, call: Call, target: Target) -> dict[str, Any]:
+    found = await _known_order(spot, call, target)
     order = state_of(found)
     is_lone_stop = found.found and order.waiting and not found.partner_order_id
-    lists = {} if is_lone_stop else await read_lists(reader, [order])
+    lists = {} if is_lone_stop else await read_lists(spot.server.reader_of(call), [order])
     return answers.queried(order, lists.get(order.order_id), found.stop_price)
 
 
@@ -108,12 +113,11 @@ async def all_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
     first = first_id(parameters, "orderId")
     if last_updates.selects_by_update(spot, call):
         async with in_time():
-            candidates = await last_updates.read_candidates(spot, call, symbol)
-            orders = last_updates.select(spot, call, candidates, attrgetter("exchange_time"))
-            lists = await read_lists(reader, orders, candidates)
+            orders = await last_updates.LastUpdates(spot.server, call, symbol).orders()
+            lists = await read_lists(reader, orders)
     else:
         query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
-        orders = await read_rows(query, page_rows, parameters, first, spot.server.clock)
+        orders = await read_rows(spot.server, call, query, page_rows, first)
         # Only the last one can be a stop whose list ends behind these rows.
         lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
     return [answers.queried(order, lists.get(order.order_id)) for order in orders]
@@ -126,9 +130,9 @@ async def amendments(spot: Spot, call: Call) -> list[dict[str, Any]]:
     target = Target(parameters.text("symbol"), parameters.number("orderId", low=1), "")
     first = parameters.number("fromExecutionId", 0)
     limit = parameters.limit(DEFAULT_ROWS, MAX_ROWS)
-    await _known_order(reader, target)
+    await _known_order(spot, call, target)
     async with in_time():
-        pages = reader.pages(reader.past_reports, order_id=target.number)
+        pages = reader.pages(reader.past_reports, order_id=target.number, skip_expired=skips_expired(spot.server, call))
         reports = [report async for page in pages for report in page_rows(page)]
     return [
         answers.amendment(before, after)
@@ -146,7 +150,7 @@ async def own_trades(spot: Spot, call: Call) -> list[dict[str, Any]]:
     reader = spot.server.reader_of(call)
     order_id = parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
-    fills = await read_rows(partial(query, packed=True), page_rows, parameters, first, spot.server.clock)
+    fills = await read_rows(spot.server, call, partial(query, packed=True), page_rows, first)
     async with in_time():
         lists = await read_lists(reader, fills)
     return [answers.own_trade(fill, lists.get(fill.order_id), spot.server.settings.quote) for fill in fills]
@@ -164,9 +168,8 @@ async def commission(spot: Spot, call: Call) -> dict[str, Any]:
 async def account(spot: Spot, call: Call) -> dict[str, Any]:
     """The account with its balances."""
     reader = spot.server.reader_of(call)
-    found, rows = await read_account(reader, spot.server.settings.quote)
-    if call.parameters.flag("omitZeroBalances"):
-        rows = [row for row in rows if Decimal(row["free"]) or Decimal(row["locked"])]
+    omit_zeros = call.parameters.flag("omitZeroBalances")
+    found, rows = await read_account(reader, spot.server.settings.quote, omit_zeros=omit_zeros)
     if found.HasField("overview"):
         rates = commissions.highest_in(found.overview)
     else:

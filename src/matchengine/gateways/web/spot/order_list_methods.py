@@ -16,7 +16,15 @@ from matchengine.gateways.web.server.api_errors import UNKNOWN_ORDER, ApiError, 
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
 from matchengine.gateways.web.server.order_terms import Target, target_of
-from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, not_known, period
+from matchengine.gateways.web.server.paging import (
+    DEFAULT_ROWS,
+    MAX_ROWS,
+    first_id,
+    in_time,
+    not_known,
+    period,
+    skips_expired,
+)
 from matchengine.gateways.web.spot import binance_checks, last_updates
 from matchengine.gateways.web.spot import binance_forms as forms
 from matchengine.gateways.web.spot import order_answers as answers
@@ -218,7 +226,7 @@ async def status(spot: Spot, call: Call) -> dict[str, Any]:
         listed = await _newest_list(spot, call, target)
     if listed:
         return answers.order_list(listed)
-    raise not_known(target, found, "a known order list")
+    raise await not_known(spot.server, call, target, found, "a known order list")
 
 
 async def _newest_list(spot: Spot, call: Call, target: Target) -> OrderList | None:
@@ -242,7 +250,8 @@ async def open_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
 async def all_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
     """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
     if last_updates.selects_by_update(spot, call):
-        return await _updated_lists(spot, call)
+        async with in_time():
+            return [*map(answers.order_list, await last_updates.LastUpdates(spot.server, call).lists())]
     reader = spot.server.reader_of(call)
     parameters = call.parameters
     first = first_id(parameters, "fromId")
@@ -253,7 +262,8 @@ async def all_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
     has_beginning = bool(first) or since is not None
     # The second leg tells that there is a list.
     first_order_id = first + 1 if first else 0
-    query = reader.pages(reader.past_orders, first_order_id=first_order_id, since=since, until=until)
+    past_orders = partial(reader.past_orders, skip_expired=skips_expired(spot.server, call))
+    query = reader.pages(past_orders, first_order_id=first_order_id, since=since, until=until)
     async with in_time(), aclosing(query) as pages:
         orders = (order async for page in pages for order in page_rows(page))
         async for order in orders:
@@ -264,15 +274,6 @@ async def all_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
                 break
         lists = await read_lists(reader, second_legs)
     return [*map(answers.order_list, _distinct(lists))]
-
-
-async def _updated_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
-    async with in_time():
-        orders = await last_updates.read_candidates(spot, call)
-        second_legs = [order for order in orders if order.partner]
-        lists = await read_lists(spot.server.reader_of(call), second_legs, orders)
-    selected = last_updates.select(spot, call, _distinct(lists), attrgetter("update_time"))
-    return [*map(answers.order_list, selected)]
 
 
 def _distinct(lists: Mapping[int, OrderList]) -> list[OrderList]:
