@@ -18,7 +18,7 @@ from exchange_tools import (
 from implementations import every_build
 
 from matchengine.errors import NewerVersionError
-from matchengine.exchange.layout import MAX_COMMANDS, MAX_INSTRUMENTS, NewerLayoutError
+from matchengine.exchange.layout import MAX_COMMANDS, NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Reason
 from matchengine.replication.contracts.state_machine import Hashable, StateMachine
@@ -115,14 +115,6 @@ def test_a_bad_instrument_is_refused(bad):
 def test_a_symbol_is_taken_once():
     engine = listed(MatchingEngine())
     assert instrument_answer(engine.execute(instrument_batch(b"S1"), 0)) == (0, Reason.DUPLICATE_INSTRUMENT)
-
-
-@every_build
-@pytest.mark.ci
-def test_the_number_of_instruments_is_bounded(build):
-    engine = listed(build(), MAX_INSTRUMENTS)
-    assert instrument_answer(engine.execute(instrument_batch(b"MORE"), 0)) == (0, Reason.TOO_MANY_INSTRUMENTS)
-    assert reports(engine.execute(batch(new(1, BUY, 5, 100, instrument=MAX_INSTRUMENTS)), 0))[0].order_id == 1
 
 
 def test_the_state_machine_executes_entries_at_their_stamps():

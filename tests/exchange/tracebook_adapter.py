@@ -30,7 +30,7 @@ from tracebook.core.order import OrderSide, OrderType, SelfTradePolicy
 import matchengine
 from matchengine.exchange.decimals import format_price, format_quantity, parse_price, parse_quantity
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.layout import BOOK_UPDATE, MAX_INSTRUMENTS
+from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import (
     CommandType,
@@ -59,7 +59,7 @@ SELF_TRADE = {
 REASONS = {Reason.DUPLICATE_CL_ORD_ID: "DUPLICATE_ORDER_ID", Reason.UNKNOWN_ORDER: "ORDER_NOT_ACTIVE"}
 OTHER_REASONS = {"cancel": "INVALID_CANCEL", "replace": "INVALID_REPLACEMENT"}
 #: Above the number of any instrument, which is what remains when a client order id is divided by it.
-BOOKS = MAX_INSTRUMENTS + 1
+BOOKS = 4097
 
 
 class TracebookAdapter:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from struct import Struct
 from typing import Final
 
@@ -108,22 +108,26 @@ class AssetTable:
 
     # --- snapshots ---------------------------------------------------------------------------
 
-    def pack(self) -> bytes:
-        """All assets, as snapshots have them."""
-        records = (
-            ASSET.pack(pack_name("symbol", each.symbol), each.decimals) + pack_amount(self.totals[each.number])
-            for each in self._all
-        )
-        return _COUNT.pack(len(self._all)) + b"".join(records)
+    def freeze(self) -> Iterator[bytes]:
+        """All assets as they are now, as snapshots have them, in chunks that any thread may read."""
+        return _pack(list(self._all), dict(self.totals))
 
     def load(self, level: int, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
             defined = self.define(*unpack_asset(take(ASSET.size)), level)
             total = unpack_amount(take(AMOUNT_BYTES))
             if defined.reason or not 0 <= total < MAX_AMOUNT_UNITS:
                 raise ValueError(f"snapshot: an asset is not valid, or cannot have the total {total}")
             self.totals[defined.number] = total
+
+
+def _pack(assets: list[Asset], totals: dict[int, int]) -> Iterator[bytes]:
+    records = (
+        ASSET.pack(pack_name("symbol", each.symbol), each.decimals) + pack_amount(totals[each.number])
+        for each in assets
+    )
+    yield _COUNT.pack(len(assets)) + b"".join(records)
 
 
 def _check_change(books: Books, instrument: int, wanted: InstrumentAssets) -> Reason:

@@ -208,6 +208,9 @@ class Books(OpenOrders, Protocol):
     def balance(self, account: int, asset: int) -> Balance:
         """What an account has of an asset; zeros if either is not known."""
 
+    def held_assets(self, account: int) -> list[int]:
+        """The assets of which an account has anything, free or locked, in any order."""
+
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
         """(account, asset, free, locked, reserved), in any order; rows of zeros may be among them."""
 
@@ -314,6 +317,9 @@ class Books(OpenOrders, Protocol):
 
     def limit(self, account: int, limit: int) -> int:
         """The value of a limit that an account has in all instruments, or 0; ORDERS is 0 without MAX_ORDERS."""
+
+    def position_instruments(self, account: int) -> list[int]:
+        """The instruments in which an account has a position, in any order."""
 
     def position(self, account: int, instrument: int) -> Position | None:
         """What an account has traded in an instrument, with its limits there, or None."""

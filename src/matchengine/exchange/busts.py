@@ -190,8 +190,8 @@ def _is_of_order(report: FullReport, fills: Sequence[FullReport]) -> bool:
 
 def _with_symbol(instrument: int, instruments: InstrumentTable) -> list[Instrument]:
     """An instrument, and those that have had its symbol since: a change of tick or lot makes a new instrument."""
-    traded, *later = instruments.all()[instrument - 1 :]
-    return [each for each in (traded, *later) if each.symbol == traded.symbol]
+    traded = instruments.all()[instrument - 1]
+    return [each for each in instruments.with_symbol(traded.symbol) if each.number >= instrument]
 
 
 # --- orders --------------------------------------------------------------------------------

@@ -247,6 +247,11 @@ class EngineQueries:
         is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
         return self._books.position(account, instrument) if is_known else None
 
+    def positions(self, account: int) -> dict[int, Position]:
+        """All of the account's positions, those in delisted instruments too, in the order of the instruments."""
+        numbers = self._books.position_instruments(account) if 0 <= account < _ACCOUNTS else []
+        return {number: position for number in sorted(numbers) if (position := self._books.position(account, number))}
+
     # --- queries about money; assets are known by their numbers, and amounts are in their smallest units ---
 
     @property
@@ -276,8 +281,8 @@ class EngineQueries:
 
     def balances(self, account: int) -> dict[int, Balance]:
         """All of its balances that are not 0, by asset."""
-        found = ((asset, self.balance(account, asset)) for asset in self._treasury.assets.totals)
-        return {asset: balance for asset, balance in found if balance.free or balance.locked}
+        assets = self._books.held_assets(account) if 0 <= account < _ACCOUNTS else []
+        return {asset: self._books.balance(account, asset) for asset in sorted(assets)}
 
     def all_balances(self) -> list[tuple[int, int, int, int, int]]:
         """(account, asset, free, locked, reserved for withdrawals) of all balances that are not 0, sorted."""

@@ -140,7 +140,7 @@ MAX_SYMBOL_BYTES: Final = 32
 MAX_DECIMALS: Final = 18
 
 #: Instruments are numbered from 1 up to this at the newest level.
-MAX_INSTRUMENTS: Final = 65_535
+MAX_INSTRUMENTS: Final = 1_048_576
 
 #: From level 1 on, orders of further accounts are rejected.
 MAX_ACCOUNTS: Final = 1_048_576

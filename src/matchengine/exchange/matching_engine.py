@@ -49,7 +49,7 @@ from matchengine.exchange.instruments import (
     split_listing,
 )
 from matchengine.exchange.reference.books import ReferenceBooks
-from matchengine.exchange.snapshot import ExchangeSnapshotReader, encode_head, encode_header
+from matchengine.exchange.snapshot import ExchangeSnapshotReader, bounded_chunks, encode_head, encode_header
 from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
@@ -573,16 +573,16 @@ class MatchingEngine(EngineQueries):
         sessions = self.gateway_sessions.pack() if self._level >= levels.GATEWAY_SESSIONS else b""
         has_timers = self._level >= levels.FAIR_CONTRACTS
         futures = futures_snapshot.freeze(self.futures, with_timers=has_timers) if self._level >= levels.FUTURES else []
-        return chain((header + sessions,), self._state(frozen), frozen.recorded(), futures)
+        return bounded_chunks(chain((header + sessions,), self._state(frozen), frozen.recorded(), futures))
 
     def _state(self, frozen: FrozenBooks) -> Iterator[bytes]:
         """The part ``state`` of a snapshot."""
         _, last_order_id, last_trade_id = self._books.totals()
-        head = encode_head(last_order_id, last_trade_id, self.instruments)
+        head = encode_head(last_order_id, last_trade_id, tuple(self.instruments))
         grants = (self.grants.pack(),) if self._level >= levels.GRANTS else ()
         calendars = self.calendars.pack() if self._level >= levels.TRADING_DAYS else ()
         treasury = self._treasury.freeze(self._level) if self._level >= levels.BALANCES else ()
-        return chain((head,), frozen.accounts(), grants, calendars, treasury, frozen.orders())
+        return chain(head, frozen.accounts(), grants, calendars, treasury, frozen.orders())
 
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`snapshot` needs for its copy."""
@@ -726,7 +726,7 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
             yield
     for instrument in reader.table.all():
         is_delisted = books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED
-        if is_delisted and books.rule(instrument.number, Rule.DUE):
+        if is_delisted and (books.rule(instrument.number, Rule.DUE) or books.rule(instrument.number, Rule.DAY_END)):
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted, but a phase of it is due")
         if not is_delisted and reader.table.find(instrument.symbol) is not instrument:
             raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")

@@ -125,6 +125,7 @@ RECORDED_PER_BLOCK: Final = 4096
 #: No exchange counts or trades this much.  Beyond it, the kernel's integers could overflow with the next commands.
 _MAX_COUNT: Final = 2**62 - 1
 _MAX_SUM: Final = 2**190 - 1
+_MAX_CHUNK_BYTES: Final = 1024 * 1024
 _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
 
 
@@ -171,10 +172,17 @@ def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
     return header + _COUNT.pack(len(statistics) // STATISTICS.size) + statistics
 
 
-def encode_head(last_order_id: int, last_trade_id: int, instruments: Sequence[Instrument]) -> bytes:
-    """What precedes the orders in the state."""
+def encode_head(last_order_id: int, last_trade_id: int, instruments: Sequence[Instrument]) -> Iterator[bytes]:
+    """What precedes the orders in the state, made on demand."""
     counters = _COUNTERS.pack(last_order_id, last_trade_id, len(instruments))
-    return counters + b"".join(instrument.pack() for instrument in instruments)
+    yield counters + b"".join(instrument.pack() for instrument in instruments)
+
+
+def bounded_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
+    """The same bytes in chunks of at most 1 MiB, which a table of many instruments or assets exceeds."""
+    for part in parts:
+        for start in range(0, len(part), _MAX_CHUNK_BYTES):
+            yield part[start : start + _MAX_CHUNK_BYTES]
 
 
 class ExchangeSnapshotReader:

@@ -111,7 +111,7 @@ class Treasury:
     def freeze(self, level: int) -> Iterator[bytes]:
         """The present state, as snapshots have it, in chunks that any thread may read."""
         freezes = (self.freezes.pack(),) if level >= levels.FREEZES else ()
-        return chain((self.assets.pack(),), self.funding.freeze(), (self.busts.pack(),), freezes)
+        return chain(self.assets.freeze(), self.funding.freeze(), (self.busts.pack(),), freezes)
 
     def load(self, level: int, take: Callable[[int], bytes], last_trade_id: int) -> None:
         """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""

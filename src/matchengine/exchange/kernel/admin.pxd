@@ -15,6 +15,7 @@ cdef inline int open_book(State* state, uint32_t predecessor) except -1:
     make_room(state)
     cdef uint32_t number = take_blank_row(&state.pools.instruments)
     instrument_at(state, number).number = number
+    rules.add_to_listed(state, instrument_at(state, number))
     if predecessor:
         instrument_at(state, number).sequence = names.instrument(state, predecessor).sequence
     return 0
@@ -116,7 +117,7 @@ cdef inline int replace(State* state, uint32_t old, dict converted, list steps, 
     for rule in range(RULES):
         rules.set_rule(state, new, rule, converted.get(rule, before.rules[rule]))
     for start, step in steps:
-        rules.add_step(new, start, step)
+        rules.add_step(state, new, start, step)
     cdef Statistics day = rules.statistics_at(state, before, time)
     new.last_price = _near(before.last_price, ticks)
     new.statistics = Statistics(

@@ -87,35 +87,37 @@ cdef inline bint _pair(const State* state, const Instrument* instrument, Auction
         found.price, found.surplus, found.surplus_side = bid, bids.left, BUY
     elif ask == found.last_ask:
         found.price, found.surplus, found.surplus_side = ask, asks.left, SELL
-    elif not _find_even_price(instrument, found, bid, ask):
+    elif not _find_even_price(state, instrument, found, bid, ask):
         # No price lies between the next two levels.  At the bid buyers are left, and at the ask sellers.
         if bids.left == asks.left:
-            found.price = _nearest(instrument, bid, ask)
+            found.price = _nearest(state, instrument, bid, ask)
         else:
             found.price = bid if bids.left < asks.left else ask
         found.surplus, found.surplus_side = common, BUY if found.price == bid else SELL
     return True
 
 
-cdef inline bint _find_even_price(const Instrument* instrument, AuctionPrice* found, int64_t bid, int64_t ask) noexcept:
+cdef inline bint _find_even_price(
+    const State* state, const Instrument* instrument, AuctionPrice* found, int64_t bid, int64_t ask
+) noexcept:
     """Look for a price without a surplus, between the next bid and the next ask, which may be 0."""
     cdef int64_t low = max(found.last_ask, bid + 1)
     cdef int64_t high = found.last_bid if not ask or ask > found.last_bid else ask - 1
     # The price of an order that trades will do, even if new orders could not have it.
-    cdef int64_t first = low if low == found.last_ask else rules.rounded(instrument, SELL, low)
+    cdef int64_t first = low if low == found.last_ask else rules.rounded(state, instrument, SELL, low)
     if not 0 < first <= high:
         if high != found.last_bid:
             return False
         first = high
-    cdef int64_t last = high if high == found.last_bid else max(first, rules.rounded(instrument, BUY, high))
-    found.price = _nearest(instrument, first, last)
+    cdef int64_t last = high if high == found.last_bid else max(first, rules.rounded(state, instrument, BUY, high))
+    found.price = _nearest(state, instrument, first, last)
     return True
 
 
-cdef inline int64_t _nearest(const Instrument* instrument, int64_t low, int64_t high) noexcept:
+cdef inline int64_t _nearest(const State* state, const Instrument* instrument, int64_t low, int64_t high) noexcept:
     """The price in a range that is nearest to the last trade, without one its middle; rounded up to a step."""
     cdef int64_t price = min(max(instrument.last_price or high - (high - low) // 2, low), high)
-    return min(rules.rounded(instrument, SELL, price) or high, high) if low < price < high else price
+    return min(rules.rounded(state, instrument, SELL, price) or high, high) if low < price < high else price
 
 
 cdef inline void _take(const State* state, Crossing* side, uint128_t quantity) noexcept:
@@ -158,7 +160,7 @@ cdef inline int64_t _choose(State* state, const Instrument* instrument, const Au
     if with_buyers < even:
         first, last = _try(state, instrument, found, with_buyers + 1).above, _try(state, instrument, found, even).below
         if 0 < first <= last:
-            return _nearest(instrument, first, last)
+            return _nearest(state, instrument, first, last)
     with_buyers = _try(state, instrument, found, with_buyers).below
     if even < found.sides[BUY].price:
         with_sellers = _try(state, instrument, found, even + 1).above
@@ -169,7 +171,7 @@ cdef inline int64_t _choose(State* state, const Instrument* instrument, const Au
     # The volumes are equal, so the surplus decides.
     if lower.demand != higher.supply:
         return with_buyers if lower.demand < higher.supply else with_sellers
-    return _nearest(instrument, with_buyers, with_sellers)
+    return _nearest(state, instrument, with_buyers, with_sellers)
 
 
 cdef inline void _conclude(State* state, const Instrument* instrument, AuctionPrice* found, int64_t price) noexcept:
@@ -209,7 +211,8 @@ cdef inline Trial _try(State* state, const Instrument* instrument, const Auction
     cdef Crossing bids, asks = found.sides[SELL]
     if not price:
         return trial
-    trial.below, trial.above = rules.rounded(instrument, BUY, price), rules.rounded(instrument, SELL, price)
+    trial.below = rules.rounded(state, instrument, BUY, price)
+    trial.above = rules.rounded(state, instrument, SELL, price)
     _note_limit(&trial, price, found.sides[BUY].price)
     if price <= found.sides[BUY].price:
         trial.demand = _allow(state, instrument, price)

@@ -272,7 +272,7 @@ cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) 
     cdef int64_t price = pegs.entry_price(
         state, instrument, command.side, state.attributes.peg, state.attributes.peg_offset, command.price
     )
-    price = rules.rounded(instrument, command.side, price)
+    price = rules.rounded(state, instrument, command.side, price)
     command.price = price or command.price
     return price != 0
 
@@ -563,7 +563,7 @@ cdef inline uint8_t _limits_of_instrument(
     """The minimums hold for the quantity ``total``, unless that is 0."""
     cdef const int64_t* rule = &instrument.rules[0]
     cdef int64_t price = command.price, quantity = command.quantity
-    if rules.rounded(instrument, BUY, price) != price:
+    if rules.rounded(state, instrument, BUY, price) != price:
         return PRICE_OFF_TICK
     if price and (price < rule[LOW_PRICE] or _exceeds(price, rule[HIGH_PRICE])):
         return PRICE_OUT_OF_LIMITS
@@ -656,10 +656,10 @@ cdef inline void _reprice_post_only(State* state, const Instrument* instrument, 
     """Give the command the next price at which it does not trade, if the instrument wants that."""
     cdef int64_t price = state.command.price, other = best_price(state, instrument, opposite(side))
     # A price that the order may not have stays, and is rejected; so does one that has no such neighbour.
-    if not instrument.rules[REPRICE_POST_ONLY] or rules.allowed(instrument, side, price) != price:
+    if not instrument.rules[REPRICE_POST_ONLY] or rules.allowed(state, instrument, side, price) != price:
         return
     if _would_take(state, instrument, side) and (side == BUY or other != INT64_MAX):
-        state.command.price = rules.rounded(instrument, side, other - 1 if side == BUY else other + 1) or price
+        state.command.price = rules.rounded(state, instrument, side, other - 1 if side == BUY else other + 1) or price
 
 
 # --- other commands --------------------------------------------------------------------------

@@ -389,7 +389,7 @@ cdef inline void _set_rule(State* state) noexcept:
             instrument.rules[TOP_BID] = instrument.rules[TOP_ASK] = 0
         if rule >= CONTINUOUS_AT:
             rules.plan(state, instrument)
-    elif not rules.add_step(instrument, state.command.quantity, value):
+    elif not rules.add_step(state, instrument, state.command.quantity, value):
         report.rejected(state, INVALID_RULE)
     # The prices of hidden orders may be others now.
     if instrument.hidden_orders:

@@ -61,7 +61,7 @@ cdef inline bint _is_within_reach(const State* state) noexcept:
     cdef const Instrument* instrument = instrument_at(state, taker.instrument)
     cdef int64_t key = level.key
     if state.fill_check.group:
-        key = pegs.key_now(instrument, &state.taker.market, opposite(taker.side), group, level)
+        key = pegs.key_now(state, instrument, &state.taker.market, opposite(taker.side), group, level)
     return key and key + state.taker.reach <= 0
 
 
@@ -130,7 +130,8 @@ cdef inline void _add_cheapest(State* state) noexcept:
     while slot:
         group = group_at(state, slot)
         other = group.uncounted and pegs.key_now(
-            instrument, &state.taker.market, SELL, group, level_of(state, &order_at(state, group.uncounted).place)
+            state, instrument, &state.taker.market, SELL, group,
+            level_of(state, &order_at(state, group.uncounted).place),
         )
         if other and (other < price or not price):
             cheapest, price = &group.uncounted, other

@@ -73,9 +73,9 @@ cdef inline uint32_t rules(const State* state, uint32_t number, Output* out) noe
 
 
 cdef inline uint32_t steps(const State* state, uint32_t number, Output* out) noexcept:
-    cdef Instrument* instrument = instrument_at(state, number)
+    cdef TickTable* table = tick_table_of(state, instrument_at(state, number))
     cdef PriceStep step
-    for step in instrument.steps[:instrument.step_count]:
+    for step in table.steps[:table.count]:
         (<SavedStep*> extend(out, sizeof(SavedStep)))[0] = SavedStep(number, step.start, step.step)
     return next_instrument(state, number)
 

@@ -22,6 +22,7 @@ cdef inline int check_all(State* state) except -1:
     cdef const Balance* balance
     for number in range(1, state.pools.instruments.used):
         _check_instrument(state, instrument_at(state, number), &found)
+    _check_listed(state)
     for number in range(1, state.pools.accounts.used):
         open_orders += _check_account(state, number, holds)
     for number in range(state.pools.balances.used):
@@ -36,6 +37,20 @@ cdef inline int check_all(State* state) except -1:
     _require(found.entries == state.pools.entries.count, "entries")
     _require(found.terms == state.pools.terms.count and found.groups == state.pools.groups.count, "terms and groups")
     return 0
+
+
+cdef inline int _check_listed(const State* state) except -1:
+    cdef uint32_t number, older = 0, expected = state.oldest_instrument, tick_tables = 0
+    cdef const Instrument* instrument
+    for number in range(1, state.pools.instruments.used):
+        instrument = instrument_at(state, number)
+        tick_tables += instrument.tick_table != 0
+        if instrument.rules[PHASE] != DELISTED:
+            _require(number == expected and instrument.older == older, "listed instruments")
+            older = number
+            expected = instrument.newer
+    _require(not expected and state.newest_instrument == older, "listed instruments")
+    return _require(tick_tables == state.pools.tick_tables.count, "tick tables")
 
 
 cdef inline int _require(bint holds, str subject) except -1:

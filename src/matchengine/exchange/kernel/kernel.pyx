@@ -214,6 +214,9 @@ cdef class Kernel:
         cdef const Balance* balance = balance_at(&self.state, slot)
         return queries.Balance(integer_of(balance.free), integer_of(balance.locked))
 
+    def held_assets(self, uint32_t account):
+        return views.held_assets(&self.state, account)
+
     def all_balances(self):
         cdef const Balance* balance
         cdef uint32_t slot
@@ -320,7 +323,8 @@ cdef class Kernel:
         cdef load.Previous previous = load.Previous(0, 0, False)
         cdef size_t at
         for number, start, step in reader.steps():
-            rules.add_step(names.instrument(state, number), start, step)
+            make_room(state)
+            rules.add_step(state, names.instrument(state, number), start, step)
         state.last_turn = reader.turn()
         for block in reader.unseen():
             load.hidden_orders(state, block)
@@ -400,8 +404,8 @@ cdef class Kernel:
         return names.instrument(&self.state, instrument).rules[rule] if rule < RULES else 0
 
     def price_steps(self, uint32_t number):
-        cdef const Instrument* instrument = names.instrument(&self.state, number)
-        return [(instrument.steps[at].start, instrument.steps[at].step) for at in range(instrument.step_count)]
+        cdef const TickTable* table = tick_table_of(&self.state, names.instrument(&self.state, number))
+        return [(table.steps[at].start, table.steps[at].step) for at in range(table.count)]
 
     def day_statistics(self, uint32_t instrument, int64_t time):
         cdef Statistics today = rules.statistics_at(&self.state, names.instrument(&self.state, instrument), time)
@@ -432,6 +436,9 @@ cdef class Kernel:
 
     def limit(self, uint32_t account, int limit):
         return names.limit_value(account_at(&self.state, names.find_account(&self.state, account)), limit)
+
+    def position_instruments(self, uint32_t account):
+        return views.position_instruments(&self.state, account)
 
     def position(self, uint32_t account, uint32_t instrument):
         cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)

@@ -69,16 +69,22 @@ cdef inline bint _may_find_more(const State* state) noexcept:
 cdef inline bint _open_next_list(State* state) noexcept:
     """Go to the orders of the next kind and instrument, which may be none; False behind the last."""
     cdef MassCancel* task = &state.mass_cancel
-    cdef uint32_t instruments = 1 if task.instrument else state.pools.instruments.count
-    if task.lists == KINDS * instruments:
-        return False
-    cdef const Instrument* instrument = instrument_at(state, task.instrument or task.lists % instruments + 1)
-    cdef uint8_t kind = task.lists // instruments
-    cdef int first_queue = 1 if kind == DISPLAYED and task.side == SELL else 0
-    if task.instruments[kind] >> instrument.number % 64 & 1:
-        task.order = book.first_of(state, instrument, kind, first_queue)
-    task.lists += 1
+    task.visited = _next_instrument(state)
+    if not task.visited:
+        task.kind += 1
+        return task.kind < KINDS
+    cdef int first_queue = 1 if task.kind == DISPLAYED and task.side == SELL else 0
+    if task.instruments[task.kind] >> task.visited % 64 & 1:
+        task.order = book.first_of(state, instrument_at(state, task.visited), task.kind, first_queue)
     return True
+
+
+cdef inline uint32_t _next_instrument(const State* state) noexcept:
+    """0 after the last one."""
+    cdef const MassCancel* task = &state.mass_cancel
+    if not task.visited:
+        return task.instrument or state.oldest_instrument
+    return 0 if task.instrument else instrument_at(state, task.visited).newer
 
 
 cdef inline void _finish(State* state) noexcept:

@@ -157,7 +157,7 @@ cdef inline int64_t _floating_price(const State* state, const Instrument* instru
     """The price up to which a hidden order trades when it comes, or 0."""
     cdef const Terms* terms = terms_of(state, order)
     cdef int64_t price = pegs.entry_price(state, instrument, order.side, terms.peg, terms.peg_offset, order.price)
-    return price and rules.allowed(instrument, order.side, price)
+    return price and rules.allowed(state, instrument, order.side, price)
 
 
 cdef inline bint _is_prevented(const State* state, const Order* order, const Order* maker) noexcept:

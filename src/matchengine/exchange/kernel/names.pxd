@@ -120,6 +120,8 @@ cdef inline uint32_t add_position(State* state, uint32_t account, uint32_t instr
     if not slot:
         slot = take_blank_row(&state.pools.positions)
         position_at(state, slot).account, position_at(state, slot).instrument = account, instrument
+        position_at(state, slot).older = account_at(state, account).newest_position
+        account_at(state, account).newest_position = slot
         add_to_index(&state.positions_by_owner, slot, code_of(state, account, instrument))
     return slot
 
@@ -147,6 +149,8 @@ cdef inline uint32_t add_balance(State* state, uint32_t account, uint32_t asset)
     if not slot:
         slot = take_blank_row(&state.pools.balances)
         balance_at(state, slot).account, balance_at(state, slot).asset = account, asset
+        balance_at(state, slot).older = account_at(state, account).newest_balance
+        account_at(state, account).newest_balance = slot
         add_to_index(&state.balances_by_owner, slot, code_of(state, account, asset))
     return slot
 

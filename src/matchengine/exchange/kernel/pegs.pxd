@@ -50,7 +50,8 @@ cdef inline int64_t entry_price(
 
 
 cdef inline int64_t key_now(
-    const Instrument* instrument, const Market* market, uint8_t side, const Group* group, const Level* level
+    const State* state, const Instrument* instrument, const Market* market, uint8_t side, const Group* group,
+    const Level* level,
 ) noexcept:
     """The key at which the hidden orders of a level trade, or 0 if they do not."""
     cdef int64_t price = _pegged(market, side, group.peg, group.peg_offset), other = market.best[opposite(side)]
@@ -61,7 +62,7 @@ cdef inline int64_t key_now(
     if other:
         key = max(key, key_of(side, other) + 1)
     key = rules.banded(instrument, side, key, market.last)
-    return key_of(side, rules.allowed(instrument, side, key_of(side, key)))
+    return key_of(side, rules.allowed(state, instrument, side, key_of(side, key)))
 
 
 cdef inline Quote first_hidden(State* state, const Instrument* instrument, const Market* market, uint8_t side) noexcept:
@@ -72,7 +73,7 @@ cdef inline Quote first_hidden(State* state, const Instrument* instrument, const
     cdef int64_t key
     while slot:
         level = best_level(state, &group_at(state, slot).orders)
-        key = key_now(instrument, market, side, group_at(state, slot), level)
+        key = key_now(state, instrument, market, side, group_at(state, slot), level)
         if key and (first.order == NULL or key < first.key or (key == first.key and _precedes(state, level, first))):
             first = Quote(order_at(state, level.first), key)
         slot, visited = group_at(state, slot).next, visited + 1

@@ -3,7 +3,7 @@
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
 
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.pool cimport row_at, take_row
+from matchengine.exchange.kernel.pool cimport free_row, row_at, take_blank_row, take_row
 from matchengine.exchange.kernel.state cimport *
 
 
@@ -13,6 +13,8 @@ cdef inline void set_rule(State* state, Instrument* instrument, int rule, int64_
         state.anonymous_instruments += value - instrument.rules[ANONYMOUS]
     elif rule in (DUE, DAY_END) and value != instrument.rules[rule]:
         state.first_due = -1
+    elif rule == PHASE and value == DELISTED:
+        _remove_from_listed(state, instrument)
     instrument.rules[rule] = value
     instrument.has_rules = True
 
@@ -25,40 +27,70 @@ cdef inline void delist(State* state, Instrument* instrument) noexcept:
         clear_statistics(instrument)
     for rule in range(RULES):
         set_rule(state, instrument, rule, DELISTED if rule == PHASE else 0)
-    instrument.step_count = 0
+    _drop_tick_table(state, instrument)
+
+
+cdef inline void add_to_listed(State* state, Instrument* instrument) noexcept:
+    instrument.older = state.newest_instrument
+    if instrument.older:
+        instrument_at(state, instrument.older).newer = instrument.number
+    else:
+        state.oldest_instrument = instrument.number
+    state.newest_instrument = instrument.number
+
+
+cdef inline void _remove_from_listed(State* state, const Instrument* instrument) noexcept:
+    if instrument.older:
+        instrument_at(state, instrument.older).newer = instrument.newer
+    else:
+        state.oldest_instrument = instrument.newer
+    if instrument.newer:
+        instrument_at(state, instrument.newer).older = instrument.older
+    else:
+        state.newest_instrument = instrument.older
 
 
 # --- prices ----------------------------------------------------------------------------------
 
-cdef inline bint add_step(Instrument* instrument, int64_t start, int64_t step) noexcept:
+cdef inline bint add_step(State* state, Instrument* instrument, int64_t start, int64_t step) noexcept:
     """Let a step hold from a price on; 0 from 0 on removes all.  False, and no change, if that cannot be."""
     if not step and not start:
-        instrument.step_count = 0
+        _drop_tick_table(state, instrument)
         return True
-    cdef PriceStep last = instrument.steps[instrument.step_count - 1] if instrument.step_count else PriceStep(-1, 1)
+    cdef TickTable* table = tick_table_of(state, instrument)
+    cdef PriceStep last = table.steps[table.count - 1] if table.count else PriceStep(-1, 1)
     # Where a range begins, both steps must allow the price.  Otherwise rounding could lead from one into the other.
-    if instrument.step_count == MAX_RANGES or step <= 0 or start <= last.start or start % step or start % last.step:
+    if table.count == MAX_RANGES or step <= 0 or start <= last.start or start % step or start % last.step:
         return False
-    instrument.steps[instrument.step_count] = PriceStep(start, step)
-    instrument.step_count += 1
+    if not instrument.tick_table:
+        instrument.tick_table = take_blank_row(&state.pools.tick_tables)
+        table = tick_table_of(state, instrument)
+    table.steps[table.count] = PriceStep(start, step)
+    table.count += 1
     instrument.has_rules = True
     return True
 
 
-cdef inline int64_t rounded(const Instrument* instrument, uint8_t side, int64_t price) noexcept:
+cdef inline void _drop_tick_table(State* state, Instrument* instrument) noexcept:
+    if instrument.tick_table:
+        free_row(&state.pools.tick_tables, instrument.tick_table)
+        instrument.tick_table = 0
+
+
+cdef inline int64_t rounded(const State* state, const Instrument* instrument, uint8_t side, int64_t price) noexcept:
     """The next price that is on a step, downwards for a buy; 0 if there is none."""
-    if not instrument.step_count and not instrument.rules[PRICE_DIGITS]:
+    if not instrument.tick_table and not instrument.rules[PRICE_DIGITS]:
         return price
-    cdef int64_t step = _step_at(instrument, price), beyond = price % step
+    cdef int64_t step = _step_at(state, instrument, price), beyond = price % step
     if not beyond or side == BUY:
         return price - beyond
     return price + (step - beyond) if step - beyond <= INT64_MAX - price else 0
 
 
-cdef inline int64_t allowed(const Instrument* instrument, uint8_t side, int64_t price) noexcept:
+cdef inline int64_t allowed(const State* state, const Instrument* instrument, uint8_t side, int64_t price) noexcept:
     """The next price, no better for the other side, that is on a step and within the limits; 0 if there is none."""
     cdef int64_t low = instrument.rules[LOW_PRICE], high = instrument.rules[HIGH_PRICE] or INT64_MAX
-    price = rounded(instrument, side, min(price, high) if side == BUY else max(price, low))
+    price = rounded(state, instrument, side, min(price, high) if side == BUY else max(price, low))
     return price if low <= price <= high else 0
 
 
@@ -122,14 +154,15 @@ cdef inline int64_t highest_price(const State* state, const Order* order) noexce
     return most // order.leaves if most else INT64_MAX
 
 
-cdef inline int64_t _step_at(const Instrument* instrument, int64_t price) noexcept:
+cdef inline int64_t _step_at(const State* state, const Instrument* instrument, int64_t price) noexcept:
     """A tick table counts before a number of digits."""
     cdef int64_t step = 1, digits = instrument.rules[PRICE_DIGITS]
+    cdef const TickTable* table = tick_table_of(state, instrument)
     cdef uint32_t at
-    for at in range(instrument.step_count):
-        if instrument.steps[at].start <= price:
-            step = instrument.steps[at].step
-    while price and not instrument.step_count:
+    for at in range(table.count):
+        if table.steps[at].start <= price:
+            step = table.steps[at].step
+    while price and not table.count:
         price //= 10
         digits -= 1
         if digits < 0:
@@ -177,16 +210,18 @@ cdef inline int64_t due_time(const Instrument* instrument) noexcept:
 
 cdef inline Instrument* first_due(State* state) noexcept:
     """The instrument whose phase or day ends next, of several the one with the lowest number; or row 0."""
-    cdef uint32_t number
+    cdef uint32_t number = state.oldest_instrument, visited = 0
     cdef int64_t due
-    # Phases change a few times a day, and there are at most 4,096 instruments.
+    # A search is enough, because phases change only a few times a day.
     if state.first_due < 0:
         state.first_due = 0
-        state.work -= state.pools.instruments.count // 16
-        for number in range(1, state.pools.instruments.used):
+        while number:
             due = due_time(instrument_at(state, number))
             if due and (not state.first_due or due < due_time(instrument_at(state, state.first_due))):
                 state.first_due = number
+            number = instrument_at(state, number).newer
+            visited += 1
+        state.work -= visited // 16
     return instrument_at(state, state.first_due)
 
 

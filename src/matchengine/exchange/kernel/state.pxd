@@ -1,7 +1,7 @@
 # All that the kernel knows: orders, accounts, instruments, and the work under way.
 
 from cpython.mem cimport PyMem_Free
-from libc.stdint cimport INT64_MAX, int8_t, int32_t, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, int8_t, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Fork, Ladder, Ladders, Level, Place, best_of, level_at
@@ -40,7 +40,7 @@ cdef struct Order:
     uint32_t position, balance, terms, ending
     # Its neighbours among the open orders of its account.
     uint32_t older, newer
-    uint16_t instrument
+    uint32_t instrument
     uint8_t side, kind, marks
     # Only an order outside the book keeps a SelfTrade, and only one in it may be AUCTION_ONLY or OPENING_ONLY.
     uint8_t self_trade, auction
@@ -87,6 +87,8 @@ cdef struct Account:
     uint32_t newest_order, open_orders, timer
     # Its orders that wait in the clearing house.
     uint32_t outside_orders
+    # Where the lists of its positions and of its balances begin.
+    uint32_t newest_position, newest_balance
     uint64_t sequence
     int64_t is_blocked, group, max_orders, max_rate
     # The second of the exchange's time in which ``rate`` orders and changes have come.
@@ -113,10 +115,14 @@ cdef struct Position:
     # The fees in the base asset are summed only if the first fill came at the level PROFIT_TOTALS.
     bint has_base_fees
     Sum base_fees
+    # The next position of the same account.
+    uint32_t older
 
 cdef struct Balance:
     # ``next`` is for a snapshot, which sorts them.
     uint32_t account, asset, next
+    # The next balance of the same account.
+    uint32_t older
     # ``reserved`` is the part of ``locked`` that withdrawals have.  The rest are the holds of orders.
     uint128_t free, locked, reserved
 
@@ -136,6 +142,10 @@ cdef struct Text:
 
 cdef struct PriceStep:
     int64_t start, step
+
+cdef struct TickTable:
+    uint32_t count
+    PriceStep steps[MAX_RANGES]
 
 cdef struct Statistics:
     int64_t day, open, high, low, volume
@@ -160,8 +170,10 @@ cdef struct Instrument:
     uint32_t groups[SIDES]
     Statistics statistics
     int64_t rules[RULES]
-    uint32_t step_count
-    PriceStep steps[MAX_RANGES]
+    # A slot, or 0.  A table is as large as the rest of this row, which stays after a delisting.
+    uint32_t tick_table
+    # Its neighbours among the instruments that are not delisted.
+    uint32_t older, newer
 
 cdef struct Change:
     uint32_t instrument
@@ -170,7 +182,7 @@ cdef struct Change:
 # Functions that treat all pools alike take this for an array.
 cdef struct Pools:
     Ladders ladders
-    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments
+    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments, tick_tables
     # Of the batch under way: the phases that have begun, and the sequences of instruments before their first reports.
     Pool phases, sequences
 
@@ -224,8 +236,11 @@ cdef struct MassCancel:
     uint32_t account, instrument
     uint8_t side
     bint ends_day
-    # How many orders it has canceled, how many lists of one kind and instrument it has opened, and its next order.
-    uint32_t count, lists, order
+    # How many orders it has canceled, and its next order.
+    uint32_t count, order
+    # The kind of orders that it looks at, and the last instrument in which it has done so, or 0.
+    uint8_t kind
+    uint32_t visited
     # The next of the account's orders to survey; and by kind, the instruments that may have any, as bits modulo 64.
     uint32_t unsurveyed
     uint64_t instruments[KINDS]
@@ -276,6 +291,8 @@ cdef struct State:
     int64_t last_turn
     uint32_t first_listed, last_listed, listed_accounts
     uint32_t oldest_text, newest_text
+    # The ends of the list of instruments that are not delisted.  A batch looks at no others.
+    uint32_t oldest_instrument, newest_instrument
     uint32_t anonymous_instruments
     # The instrument whose phase changes next, 0 for none, or below 0 if that has to be looked up.
     int32_t first_due
@@ -347,6 +364,10 @@ cdef inline Balance* balance_at(const State* state, uint32_t slot) noexcept:
 
 cdef inline Instrument* instrument_at(const State* state, uint32_t number) noexcept:
     return <Instrument*> state.pools.instruments.rows + number
+
+
+cdef inline TickTable* tick_table_of(const State* state, const Instrument* instrument) noexcept:
+    return <TickTable*> state.pools.tick_tables.rows + instrument.tick_table
 
 
 cdef inline Entry* entry_at(const State* state, uint32_t slot) noexcept:
@@ -434,6 +455,7 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.balances, sizeof(Balance))
     open_pool(&pools.texts, sizeof(Text))
     open_pool(&pools.instruments, sizeof(Instrument))
+    open_pool(&pools.tick_tables, sizeof(TickTable))
     open_pool(&pools.phases, sizeof(Change))
     open_pool(&pools.sequences, sizeof(Change))
     cdef size_t at

@@ -31,9 +31,9 @@ cdef inline void go_on(State* state) noexcept:
         # While orders are collected, all of these wait.
         if rules.is_continuous(instrument) and (_trigger(state, instrument) or _match_hidden(state, instrument)):
             return
-    if state.first_moved == state.last_moved:
+    state.first_moved = instrument.newer
+    if not 0 < state.first_moved <= state.last_moved:
         state.tasks &= ~TRIGGERING
-    state.first_moved += 1
 
 
 cdef inline void activate(State* state) noexcept:

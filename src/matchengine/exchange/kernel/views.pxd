@@ -137,3 +137,24 @@ cdef inline tuple position(const Position* row):
 
 cdef inline object _integer(Sum total):
     return <object> <int64_t> total.high << 128 | integer_of(total.low)
+
+
+cdef inline list held_assets(const State* state, uint32_t account):
+    cdef uint32_t slot = account_at(state, names.find_account(state, account)).newest_balance
+    cdef const Balance* balance
+    found = []
+    while slot:
+        balance = balance_at(state, slot)
+        if balance.free != 0 or balance.locked != 0:
+            found.append(balance.asset)
+        slot = balance.older
+    return found
+
+
+cdef inline list position_instruments(const State* state, uint32_t account):
+    cdef uint32_t slot = account_at(state, names.find_account(state, account)).newest_position
+    found = []
+    while slot:
+        found.append(position_at(state, slot).instrument)
+        slot = position_at(state, slot).older
+    return found

@@ -178,8 +178,11 @@ class ReferenceBooks:
         found = self.state.funds.balance(account, asset)
         return Balance(found.free, found.locked)
 
+    def held_assets(self, account: int) -> list[int]:
+        return self.state.funds.held_assets(account)
+
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
-        for (account, asset), holding in self.state.funds.balances.items():
+        for (account, asset), holding in self.state.funds.all_holdings():
             yield account, asset, holding.free, holding.locked, holding.reserved
 
     def post(self, account: int, asset: int, free_change: int, reserved_change: int) -> None:
@@ -336,6 +339,9 @@ class ReferenceBooks:
     def limit(self, account: int, limit: int) -> int:
         return self.state.limit(account, limit)
 
+    def position_instruments(self, account: int) -> list[int]:
+        return [instrument for instrument in self.state.books if (account, instrument) in self.state.accounts.positions]
+
     def position(self, account: int, instrument: int) -> Position | None:
         return self.state.accounts.positions.get((account, instrument))
 
@@ -360,7 +366,7 @@ def _check_holds(state: State) -> None:
         if assets and order.oco_leg < order.order_id:
             leg = state.orders.get(order.oco_leg, order)
             held[order.account, paid_asset(assets, order.side)] += max(own_hold(assets, order), own_hold(assets, leg))
-    for place, balance in state.funds.balances.items():
+    for place, balance in state.funds.all_holdings():
         assert min(balance.free, balance.reserved) >= 0, (place, balance)
         assert balance.locked == held.pop(place, 0) + balance.reserved, (place, balance)
     assert not any(held.values()), "holds without balances"

@@ -72,7 +72,7 @@ class FrozenState:
         self._assets = [_assets(book.instrument, book.assets) for book in books if book.assets]
         self._balances = [
             _Balance(account, asset, holding.free, holding.reserved)
-            for (account, asset), holding in state.funds.balances.items()
+            for (account, asset), holding in state.funds.all_holdings()
         ]
 
         self._hidden = _copy(order for book in books for side in book.sides.values() for order in side.hidden_orders())

@@ -8,6 +8,7 @@ fees is its exact total, rounded up once.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 
 import msgspec
 
@@ -38,11 +39,21 @@ class Funds:
     """The ``balances`` of all accounts, by account and asset."""
 
     def __init__(self) -> None:
-        self.balances: defaultdict[tuple[int, int], Holding] = defaultdict(Holding)
+        self.balances: dict[int, dict[int, Holding]] = defaultdict(lambda: defaultdict(Holding))
+
+    def all_holdings(self) -> Iterator[tuple[tuple[int, int], Holding]]:
+        """((account, asset), holding) of all balances."""
+        for account, holdings in self.balances.items():
+            for asset, holding in holdings.items():
+                yield (account, asset), holding
+
+    def held_assets(self, account: int) -> list[int]:
+        """The assets of which an account has anything."""
+        return [asset for asset, holding in self.balances.get(account, {}).items() if holding.free or holding.locked]
 
     def balance(self, account: int, asset: int) -> BalancePart:
         """What an account has of an asset now."""
-        found = self.balances.get((account, asset)) or Holding()
+        found = self.balances.get(account, {}).get(asset) or Holding()
         return BalancePart(asset=asset, free=found.free, locked=found.locked)
 
     def spendable(self, assets: InstrumentAssets, order: Order) -> int:
@@ -51,7 +62,7 @@ class Funds:
 
     def post(self, account: int, asset: int, free_change: int, reserved_change: int = 0) -> None:
         """Change a balance, apart from holds."""
-        balance = self.balances[account, asset]
+        balance = self.balances[account][asset]
         balance.free += free_change
         balance.locked += reserved_change
         balance.reserved += reserved_change
@@ -70,7 +81,7 @@ class Funds:
             before += leg.held
             leg.held = 0
         order.held = needed
-        balance = self.balances[order.account, paid_asset(assets, order.side)]
+        balance = self.balances[order.account][paid_asset(assets, order.side)]
         balance.free -= needed - before
         balance.locked += needed - before
         return needed - before

@@ -140,7 +140,7 @@ def _hold_again(state: State, order: Order) -> None:
         raise ValueError(f"snapshot: order {order.order_id} cannot hold funds at the price {order.hold_price}")
     if book.assets:
         held = state.hold(order)
-        balance = state.funds.balances[order.account, paid_asset(book.assets, order.side)]
+        balance = state.funds.balances[order.account][paid_asset(book.assets, order.side)]
         balance.free += held
         if balance.free + balance.locked >= MAX_AMOUNT_UNITS:
             raise ValueError(f"snapshot: order {order.order_id} holds more than its account can have")

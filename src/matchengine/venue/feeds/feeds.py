@@ -11,7 +11,6 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from matchengine.exchange.full_reports import unpack_full_reports
-from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.types import ExecType, Side
 from matchengine.venue.journal import cursors
 from matchengine.venue.journal.loops import loops
@@ -52,7 +51,8 @@ def earlier_positions(view: JournalView, account: int, sequence: int, last: int,
 
     None if the reports between the two are lacking, or too many to look through while a subscriber waits.
     """
-    found, wanted = dict(held), bytearray(MAX_INSTRUMENTS + 1)
+    found = dict(held)
+    wanted = bytearray(max(held, default=0) + 1)
     for number in held:
         wanted[number] = 1
     for _ in range(MAX_SCAN_BYTES // _STEP_BYTES):

@@ -19,7 +19,7 @@ from matchengine.exchange.futures.contracts import (
     ContractTerms,
     pack_listing,
 )
-from matchengine.exchange.layout import KIND_CONTRACT, KIND_RULES, MAX_COMMANDS, MAX_INSTRUMENTS
+from matchengine.exchange.layout import KIND_CONTRACT, KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.types import FuturesCommand, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
@@ -53,7 +53,7 @@ SERVICE: Final = "matchengine.v1.Futures"
 #: Why the exchange has refused to list a contract.
 _LISTING_RULES: Final[dict[int, str]] = {
     Reason.DUPLICATE_INSTRUMENT: "{symbol} is listed as a spot instrument, or with another tick size or lot size",
-    Reason.TOO_MANY_INSTRUMENTS: f"the exchange has its limit of {MAX_INSTRUMENTS} instruments",
+    Reason.TOO_MANY_INSTRUMENTS: "the exchange has had as many listings as its level allows; see `cluster status`",
     Reason.UNITS_DO_NOT_FIT: (
         "tick size {tick_size} times lot size {lot_size} is not a whole number of the smallest unit of {asset}, or is "
         "too large"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, pack_change
 from matchengine.exchange.codec import pack_batch
-from matchengine.exchange.layout import KIND_TIME, MAX_INSTRUMENTS
+from matchengine.exchange.layout import KIND_TIME
 from matchengine.exchange.levels import SPECIAL_DAYS, TRADING_DAYS
 from matchengine.exchange.types import Reason, Rule
 from matchengine.replication.contracts.levels import TIME_REPAIR
@@ -40,6 +40,9 @@ logger = logging.getLogger(__name__)
 SERVICE: Final = "matchengine.v1.TradingTime"
 
 _POLL_S: Final = 5.0
+
+#: Of one request, so that their numbers fit a log entry.
+_MAX_SYMBOLS: Final = 4096
 
 
 class TradingTimeService(TradingTimeServicer):
@@ -79,7 +82,7 @@ class TradingTimeService(TradingTimeServicer):
         """Let instruments follow a calendar, or none."""
         if request.name:
             check_name("name", request.name, MAX_NAME_BYTES)
-        require_at_most("symbols", len(request.symbols), MAX_INSTRUMENTS, "symbols")
+        require_at_most("symbols", len(request.symbols), _MAX_SYMBOLS, "symbols")
         engine = await self._prepare(request, "calendars")
         numbers = [find_instrument(engine, symbol).number for symbol in request.symbols]
         packed = pack_change(CalendarAction.ASSIGN, request.name, numbers)
