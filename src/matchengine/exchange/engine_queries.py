@@ -234,6 +234,10 @@ class EngineQueries:
             return str(number) if number else ""
         return self._orders.text(account, number) if 0 <= account < _ACCOUNTS and number < _IDS else ""
 
+    def account_count(self) -> int:
+        """How many accounts count towards :data:`~.layout.MAX_ACCOUNTS`."""
+        return self._books.account_count()
+
     def account_sequence(self, account: int) -> int:
         """The number of the account's last report; 0 if it has had none."""
         return self._books.account_sequence(account) if 0 <= account < _ACCOUNTS else 0
@@ -307,6 +311,10 @@ class EngineQueries:
     def frozen_accounts(self) -> list[int]:
         """All accounts whose money is frozen, in rising order."""
         return sorted(self._treasury.freezes.accounts)
+
+    def bust_count(self) -> int:
+        """How many trades were ever busted."""
+        return len(self._treasury.busts)
 
     def is_busted(self, trade_id: int) -> bool:
         """Whether a trade was busted."""

@@ -64,10 +64,14 @@ def _key(request: FundingRequest) -> _Key:
     return request.source, request.number, request.kind in ENDINGS
 
 
+def max_sources(level: int) -> int:
+    """How many sources an exchange can have at a feature level."""
+    return MAX_SOURCES if level >= MORE_SOURCES else MAX_EARLIER_SOURCES
+
+
 def _has_room_for(source: str, sources: int, level: int) -> bool:
-    if level < MORE_SOURCES:
-        return sources < MAX_EARLIER_SOURCES
-    return source == AUTO_SOURCE or sources < MAX_SOURCES
+    is_exempt = source == AUTO_SOURCE and level >= MORE_SOURCES
+    return is_exempt or sources < max_sources(level)
 
 
 def _is_pause(position: int) -> bool:
