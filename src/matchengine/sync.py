@@ -157,6 +157,7 @@ class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
     order = _blocking(exchange.ExchangeReader.order)
     quote = _blocking(exchange.ExchangeReader.quote)
     instruments = _blocking(exchange.ExchangeReader.instruments)
+    current_index = _blocking(exchange.ExchangeReader.current_index)
     open_orders = _blocking(exchange.ExchangeReader.open_orders)
     executions = _blocking(exchange.ExchangeReader.executions)
     parties = _blocking(exchange.ExchangeReader.parties)

@@ -197,7 +197,7 @@ class InterruptedClient:
     async def __aexit__(self, *error):
         pass
 
-    async def instruments(self):
+    async def instruments(self, **_filters):
         known = pb.Instrument(instrument=1, symbol="ACME", tick_size="0.01", lot_size="1")
         return pb.InstrumentsResponse(instruments=[known])
 

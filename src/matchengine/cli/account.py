@@ -139,7 +139,7 @@ def import_(
     changes = read_limits(file, ignore_column)
 
     async def send(reader: ExchangeReader) -> None:
-        listed = (each for each in (await reader.instruments()).instruments if not each.delisted)
+        listed = (await reader.instruments(listed_only=True)).instruments
         check_limits(file, changes, {each.symbol: instrument_of(each) for each in listed})
         async with ExchangeClient(addresses, tls=tls, name="account") as client:
             await client.set_many_limits(changes.values())

@@ -96,7 +96,7 @@ def actions(
         found = list[Action]()
         complete_since = 0
         after = await _index_before(reader, from_)
-        until = (await reader.instruments()).index
+        until = await reader.current_index()
         # It reads to the end, because time can fall again after a repair.
         async with aclosing(reader.drop_copy(after=after, until=until, commands=True, gaps=True)) as stream:
             async for entries in stream:

@@ -389,7 +389,7 @@ async def _wait_for_nodes(addresses: str | Sequence[str], tls: str, cluster: Clu
     """
     timeout_s = _TIMEOUT_S if cluster.id else TIMEOUT_S
     async with ExchangeReader(addresses, timeout_s=timeout_s, tls=tls, cluster=cluster) as reader:
-        await reader.instruments()
+        await reader.current_index()
 
 
 async def _run_all(

@@ -149,8 +149,8 @@ async def _end_of_book(reader: ExchangeReader, symbol: str) -> int | None:
     try:
         return (await reader.depth(symbol, 1)).sequence
     except RefusedError:
-        known = (await reader.instruments()).instruments
-        if any(each.symbol == symbol and each.delisted for each in known):
+        known = (await reader.instruments(symbol=symbol)).instruments
+        if any(each.delisted for each in known):
             return None
         raise
 

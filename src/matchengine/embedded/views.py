@@ -141,7 +141,7 @@ def _fill_in(report: pb.Report) -> Fill:
 
 async def _named(reader: ExchangeReader, records: Sequence[_InMarket]) -> list[_InMarket]:
     """The records with the symbols that the controls take: a contract has Binance's, unless a spot market has it."""
-    listed = {each.symbol: each for each in (await reader.instruments()).instruments if not each.delisted}
+    listed = {each.symbol: each for each in (await reader.instruments(listed_only=True)).instruments}
     contracts = [symbol for symbol, instrument in listed.items() if is_perpetual(instrument)]
     names = {symbol: futures_name(symbol) for symbol in contracts if futures_name(symbol) not in listed}
     return [replace(each, symbol=names.get(each.symbol, each.symbol)) for each in records]

@@ -37,7 +37,7 @@ class ExportPosition(msgspec.Struct, frozen=True):
 
 async def last_index(reader: ExchangeReader) -> int:
     """A log index at or after the index of every command that has been acknowledged."""
-    return (await reader.instruments()).index
+    return await reader.current_index()
 
 
 async def portions(stream: AsyncGenerator[LogEntries]) -> AsyncGenerator[LogEntries]:

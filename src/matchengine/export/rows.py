@@ -23,10 +23,10 @@ from matchengine.venue.client.columns import (
     CellType,
     Column,
 )
-from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.drop_copy import LogEntries, translate_part
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
-from matchengine.venue.typed_records import ReportRow, full_row, full_rows, instrument_in
+from matchengine.venue.typed_records import ReportRow, full_row, instrument_in
 
 #: Packed bytes.  As objects, they take about ten times as much.
 _SLICE_BYTES: Final = 2 * 2**20
@@ -111,7 +111,7 @@ def stored_name(column: Column) -> str:
 def report_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
     """The reports of all accounts, with rejections."""
     for batches in _slices(entries, "reports"):
-        yield full_rows(b"".join([batch.reports for batch in batches]), entries.instruments.values(), entries.assets)
+        yield translate_part(entries, b"".join([batch.reports for batch in batches]))
 
 
 def accepted_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
@@ -125,7 +125,7 @@ def movement_slices(entries: LogEntries) -> Iterator[list[Movement]]:
     """The changes of all balances."""
     for batches in _slices(entries, "reports"):
         if rows := movements_in(b"".join([batch.reports for batch in batches])):
-            yield wire_movements(rows, entries.instruments.values(), entries.assets)
+            yield wire_movements(rows, entries.instruments.get, entries.assets)
 
 
 def futures_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:

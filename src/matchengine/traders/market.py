@@ -161,9 +161,8 @@ async def list_with_assets(client: ExchangeClient) -> int:
 
 
 async def _find_instrument(reader: ExchangeReader, client: ExchangeClient, symbol: str) -> pb.Instrument:
-    for instrument in (await reader.instruments()).instruments:
-        if instrument.symbol == symbol and not instrument.delisted:
-            return instrument
+    if listed := (await reader.instruments(symbol=symbol, listed_only=True)).instruments:
+        return listed[0]
     created = await client.add_instrument(symbol, "0.01", "1")
     if created.reason:
         raise RefusedError(f"{symbol} cannot be created: {created.reason}")

@@ -631,14 +631,16 @@ class RequestTable(_message.Message):
     def __init__(self, sizes: _Optional[_Iterable[int]] = ..., deadlines: _Optional[_Iterable[int]] = ..., keys: _Optional[_Iterable[bytes]] = ..., made_times: _Optional[_Iterable[int]] = ..., owners: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class KnownListing(_message.Message):
-    __slots__ = ("level", "instruments", "guarded_level")
+    __slots__ = ("level", "instruments", "guarded_level", "accepts_gaps")
     LEVEL_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     GUARDED_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTS_GAPS_FIELD_NUMBER: _ClassVar[int]
     level: int
     instruments: int
     guarded_level: int
-    def __init__(self, level: _Optional[int] = ..., instruments: _Optional[int] = ..., guarded_level: _Optional[int] = ...) -> None: ...
+    accepts_gaps: bool
+    def __init__(self, level: _Optional[int] = ..., instruments: _Optional[int] = ..., guarded_level: _Optional[int] = ..., accepts_gaps: _Optional[bool] = ...) -> None: ...
 
 class Listing(_message.Message):
     __slots__ = ("level", "instruments")
@@ -1098,14 +1100,18 @@ class GrantsResponse(_message.Message):
     def __init__(self, traders: _Optional[_Iterable[_Union[TraderGrants, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class AccountRequest(_message.Message):
-    __slots__ = ("account", "trader", "with_overview")
+    __slots__ = ("account", "trader", "with_overview", "omit_assets", "omit_settled")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     WITH_OVERVIEW_FIELD_NUMBER: _ClassVar[int]
+    OMIT_ASSETS_FIELD_NUMBER: _ClassVar[int]
+    OMIT_SETTLED_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     with_overview: bool
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., with_overview: _Optional[bool] = ...) -> None: ...
+    omit_assets: bool
+    omit_settled: bool
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., with_overview: _Optional[bool] = ..., omit_assets: _Optional[bool] = ..., omit_settled: _Optional[bool] = ...) -> None: ...
 
 class Position(_message.Message):
     __slots__ = ("symbol", "quantity", "bought", "bought_amount", "sold", "sold_amount", "fees", "limits", "delisted", "cash", "bought_avg_px", "sold_avg_px")
@@ -1263,10 +1269,16 @@ class TotalsResponse(_message.Message):
     def __init__(self, orders: _Optional[int] = ..., trades: _Optional[int] = ..., rejects: _Optional[_Mapping[str, int]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class InstrumentsRequest(_message.Message):
-    __slots__ = ("with_sequences",)
+    __slots__ = ("with_sequences", "listed_only", "symbol", "index_only")
     WITH_SEQUENCES_FIELD_NUMBER: _ClassVar[int]
+    LISTED_ONLY_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    INDEX_ONLY_FIELD_NUMBER: _ClassVar[int]
     with_sequences: bool
-    def __init__(self, with_sequences: _Optional[bool] = ...) -> None: ...
+    listed_only: bool
+    symbol: str
+    index_only: bool
+    def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ...) -> None: ...
 
 class InstrumentsResponse(_message.Message):
     __slots__ = ("instruments", "index", "sequences")
@@ -1909,8 +1921,10 @@ class SetFrozenRequest(_message.Message):
     def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., account: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
 
 class AssetsRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("index_only",)
+    INDEX_ONLY_FIELD_NUMBER: _ClassVar[int]
+    index_only: bool
+    def __init__(self, index_only: _Optional[bool] = ...) -> None: ...
 
 class AssetsResponse(_message.Message):
     __slots__ = ("assets", "index")
@@ -1955,10 +1969,12 @@ class BalancesResponse(_message.Message):
     def __init__(self, balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., index: _Optional[int] = ..., sequence: _Optional[int] = ..., next_account: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
 
 class FundingStatusRequest(_message.Message):
-    __slots__ = ("source",)
+    __slots__ = ("source", "omit_totals")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
+    OMIT_TOTALS_FIELD_NUMBER: _ClassVar[int]
     source: str
-    def __init__(self, source: _Optional[str] = ...) -> None: ...
+    omit_totals: bool
+    def __init__(self, source: _Optional[str] = ..., omit_totals: _Optional[bool] = ...) -> None: ...
 
 class FundingStatusResponse(_message.Message):
     __slots__ = ("totals", "next_numbers", "withdrawals", "open_withdrawals", "index", "frozen_accounts")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, cast
 
 from matchengine.exchange.decimals import format_units
@@ -24,9 +24,10 @@ def movements_in(records: bytes) -> list[Movement]:
     return [row for report in unpack_full_reports(moving) for row in movements(report)]
 
 
-def wire_movements(rows: Iterable[Movement], instruments: Iterable[Instrument], assets: Assets) -> list[pb.Movement]:
+def wire_movements(
+    rows: Iterable[Movement], find: Callable[[int], Instrument | None], assets: Assets
+) -> list[pb.Movement]:
     """The rows as messages; LookupError for a missing asset."""
-    symbols = {each.number: each.symbol for each in instruments}
     return [
         pb.Movement(
             account=row.account,
@@ -38,7 +39,7 @@ def wire_movements(rows: Iterable[Movement], instruments: Iterable[Instrument], 
             sequence=row.sequence,
             index=row.index,
             exchange_time=row.exchange_time,
-            symbol=symbols.get(row.instrument, ""),
+            symbol=instrument.symbol if (instrument := find(row.instrument)) else "",
             order_id=row.order_id,
             trade_id=row.trade_id,
             other_account=row.other_account,

@@ -157,7 +157,7 @@ class _Planner:
         definitions = {each.name: each.definition for each in calendars}
         for name, fields in venue.calendars.items():
             self._calendar(name, fields, definitions.get(name))
-        listed = {each.symbol for each in (await reader.instruments()).instruments if not each.delisted}
+        listed = {each.symbol for each in (await reader.instruments(listed_only=True)).instruments}
         followed = {symbol: each.name for each in calendars for symbol in each.symbols}
         if venue.contract_asset:
             self._contracts = {each.instrument.symbol: each for each in (await reader.contracts()).contracts}

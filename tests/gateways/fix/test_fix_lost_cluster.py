@@ -141,7 +141,7 @@ async def test_a_change_of_the_leader_ends_no_session(venue, exchange_node):  # 
 
 
 async def test_a_read_that_no_node_serves_ends_only_the_session_of_its_client(venue, monkeypatch):
-    async def unanswered(_reader):
+    async def unanswered(_reader, **_filters):
         raise NoLeaderError("no node could answer")
 
     async with venue() as here:

@@ -18,6 +18,7 @@ from matchengine.gateways.web.server.operations import public_call
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.spot.operations import OPERATIONS
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange_reads import only_requested
 
 
 def followed(feed, *streams):
@@ -69,12 +70,13 @@ class Markets:
         self.gateway.market_data.forget()  # so that its charts read this history
         self.feed = AllMarketsFeed(self, self.gateway.market_data.history, self.gateway.server.read_each, clock)
 
-    async def instruments(self, *, with_sequences=False):
+    async def instruments(self, *, with_sequences=False, **filters):
         self.reads["instruments"] += 1
-        return pb.InstrumentsResponse(
+        found = pb.InstrumentsResponse(
             instruments=[pb.Instrument(symbol=symbol, delisted=symbol in self.delisted) for symbol in self.of],
             sequences=[len(each.trades) for each in self.of.values() if with_sequences],
         )
+        return only_requested(found, pb.InstrumentsRequest(**filters))
 
     def __getattr__(self, method):
         def read(symbol, *arguments, **options):

@@ -45,7 +45,7 @@ def gateway_of(*symbols):
     gateway.market_data.books = Feeds()
     listed = pb.InstrumentsResponse(instruments=[pb.Instrument(symbol=symbol) for symbol in symbols])
 
-    async def instruments():
+    async def instruments(**_filters):
         return listed
 
     gateway.server.reader = SimpleNamespace(instruments=instruments)

@@ -202,7 +202,8 @@ class MarketData:
 
     async def _follow_all(self, request: Message) -> None:
         """Publish the status of each instrument that is listed now."""
-        symbols = [each.symbol for each in (await self._reader.instruments()).instruments if is_offered(each)]
+        listed = await self._reader.instruments(listed_only=True)
+        symbols = [each.symbol for each in listed.instruments if is_offered(each)]
         if not symbols:
             self._refuse(request, None, "no instrument is listed")
             return
@@ -360,7 +361,7 @@ class MarketData:
             await self._follow_status(symbol, send)
         except RefusedError:
             # Nodes tell of a delisting only those who are subscribed at that moment.
-            named = [each for each in (await self._reader.instruments()).instruments if each.symbol == symbol]
+            named = (await self._reader.instruments(symbol=symbol)).instruments
             if not (named and named[-1].delisted):
                 raise
             rules = pb.InstrumentRules(phase=pb.PHASE_DELISTED)

@@ -136,8 +136,8 @@ class Queries:
         return await answer(request)
 
     async def _listed(self, request: Message) -> list[pb.Instrument]:
-        known = (await self._reader.instruments()).instruments
-        return [each for each in known if is_offered(each) and request.get(Tag.Symbol) in ("", each.symbol)]
+        known = (await self._reader.instruments(symbol=request.get(Tag.Symbol), listed_only=True)).instruments
+        return [each for each in known if is_offered(each)]
 
     async def _definitions(self, request: Message) -> list[OutgoingMessage]:
         found = await self._listed(request)

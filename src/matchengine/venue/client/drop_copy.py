@@ -61,11 +61,17 @@ class LogEntries:
 
     def rows(self) -> list[ReportRow]:
         """The reports of all accounts, in order.  Rejections have the ``sequence`` 0."""
-        return full_rows(self.packed, self.instruments.values(), self.assets)
+        return translate_part(self, self.packed)
 
     def movements(self) -> list[Movement]:
         """The changes of all balances, in order."""
-        return wire_movements(movements_in(self.packed), self.instruments.values(), self.assets)
+        return wire_movements(movements_in(self.packed), self.instruments.get, self.assets)
+
+
+def translate_part(entries: LogEntries, records: bytes) -> list[ReportRow]:
+    """Some of the packed reports of ``entries``, as rows."""
+    numbers, _ = loops.instruments_in(records)
+    return full_rows(records, filter(None, map(entries.instruments.get, numbers)), entries.assets)
 
 
 async def drop_copy(

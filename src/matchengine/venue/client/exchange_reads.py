@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from itertools import compress
 from typing import TypeVar
 
 import grpc
@@ -14,7 +15,7 @@ from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.reads_in_turn import NewStub, ReadsInTurn, StubCall
 from matchengine.replication.transport.local_reads import NotServedError, local_channel
-from matchengine.v1.exchange_pb2 import AssetsRequest
+from matchengine.v1.exchange_pb2 import AssetsRequest, InstrumentsRequest, InstrumentsResponse
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
@@ -25,10 +26,25 @@ T = TypeVar("T")
 async def is_current(channel: grpc.aio.Channel) -> bool:
     """See :data:`matchengine.replication.client.known_nodes.CurrencyProbe`."""
     try:
-        await MarketDataStub(channel).Assets(AssetsRequest(), timeout=ATTEMPT_S)
+        await MarketDataStub(channel).Assets(AssetsRequest(index_only=True), timeout=ATTEMPT_S)
     except grpc.aio.AioRpcError:
         return False
     return True
+
+
+def only_requested(found: InstrumentsResponse, request: InstrumentsRequest) -> InstrumentsResponse:
+    """Apply the filters of a request, which nodes up to 0.8.0 ignore."""
+    are_wanted = [
+        request.symbol in ("", each.symbol) and not (request.listed_only and each.delisted)
+        for each in found.instruments
+    ]
+    if all(are_wanted):
+        return found
+    return InstrumentsResponse(
+        instruments=compress(found.instruments, are_wanted),
+        sequences=compress(found.sequences, are_wanted),
+        index=found.index,
+    )
 
 
 async def journal_status(stub: JournalStub, timeout_s: float = ATTEMPT_S) -> JournalStatus:

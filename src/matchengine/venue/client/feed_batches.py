@@ -114,7 +114,8 @@ class ReportBatch:
         """The changes of the account's balances."""
         packed = self._response.packed
         assets = {each.asset: each for each in packed.assets}
-        return wire_movements(movements_in(packed.full), map(instrument_of, packed.instruments), assets)
+        instruments = {each.instrument: instrument_of(each) for each in packed.instruments}
+        return wire_movements(movements_in(packed.full), instruments.get, assets)
 
 
 class ReportRun:

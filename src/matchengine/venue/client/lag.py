@@ -24,7 +24,7 @@ REQUESTED: Final = math.inf
 
 async def log_index(stub: MarketDataStub, timeout_s: float) -> int:
     """The cluster's log index, by a small linearizable read."""
-    index: int = (await stub.Assets(AssetsRequest(), timeout=timeout_s)).index
+    index: int = (await stub.Assets(AssetsRequest(index_only=True), timeout=timeout_s)).index
     return index
 
 

@@ -57,7 +57,9 @@ NO_LANDMARK: Final = Landmark()
 
 async def has_batches(channel: grpc.aio.Channel, request: BatchesRequest, last: Landmark) -> bool | None:
     """Whether the log is as a drop copy that continues with ``request`` has received it."""
-    end = await _if_known(MarketDataStub(channel).Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
+    end = await _if_known(
+        MarketDataStub(channel).Instruments(pb.InstrumentsRequest(index_only=True), timeout=ATTEMPT_S)
+    )
     if end is not None and end.index < request.after:
         return False
 

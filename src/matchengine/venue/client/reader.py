@@ -31,7 +31,7 @@ from matchengine.venue.client.arguments import (
     time_ns,
 )
 from matchengine.venue.client.drop_copy import LogEntries, drop_copy, retrying_drop_copy
-from matchengine.venue.client.exchange_reads import ExchangeReads, is_current
+from matchengine.venue.client.exchange_reads import ExchangeReads, is_current, only_requested
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.feeds import (
     FeedNodes,
@@ -250,22 +250,44 @@ class ExchangeReader:
         request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
         return await self._reads.read(lambda stub: stub.Quote(request, timeout=self._timeout_s))
 
-    async def instruments(self, *, with_sequences: bool = False) -> pb.InstrumentsResponse:
-        """Return all instruments.  Compare the ``sequences`` of two calls ``with_sequences`` to find changed books."""
-        request = pb.InstrumentsRequest(with_sequences=with_sequences)
-        return await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
+    async def instruments(
+        self, *, with_sequences: bool = False, listed_only: bool = False, symbol: str = ""
+    ) -> pb.InstrumentsResponse:
+        """Return all instruments, or those that have had a ``symbol``.  ``listed_only`` omits the delisted ones.
+
+        Compare the ``sequences`` of two calls ``with_sequences`` to find changed books.
+        """
+        request = pb.InstrumentsRequest(with_sequences=with_sequences, listed_only=listed_only, symbol=symbol)
+        found = await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
+        return only_requested(found, request)
+
+    async def current_index(self) -> int:
+        """Return a log index that includes everything committed before the call."""
+        request = pb.InstrumentsRequest(index_only=True)
+        found = await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
+        return int(found.index)
 
     async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
         """Return an instrument's phase and rules and, while an auction collects orders, its indicative result."""
         request = pb.InstrumentStatusRequest(symbol=symbol)
         return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=self._timeout_s))
 
-    async def account_status(self, *, with_overview: bool = False) -> pb.AccountResponse:
+    async def account_status(
+        self, *, with_overview: bool = False, omit_assets: bool = False, omit_settled: bool = False
+    ) -> pb.AccountResponse:
         """Return the account's limits and positions.
 
         ``with_overview`` adds its balances, the assets and the highest fees, unless the node is 0.6.0 or older.
+        To save time, ``omit_assets`` lets the node leave out those assets, and ``omit_settled`` the positions in
+        delisted instruments with assets.
         """
-        request = pb.AccountRequest(account=self.account, trader=self.trader, with_overview=with_overview)
+        request = pb.AccountRequest(
+            account=self.account,
+            trader=self.trader,
+            with_overview=with_overview,
+            omit_assets=omit_assets,
+            omit_settled=omit_settled,
+        )
         return await self._reads.read(lambda stub: stub.Account(request, timeout=self._timeout_s))
 
     async def grants(self, trader: str = "") -> pb.GrantsResponse:
@@ -309,9 +331,12 @@ class ExchangeReader:
                 return
             request.first_account = page.next_account
 
-    async def funding_status(self, source: str = "") -> pb.FundingStatusResponse:
-        """Return the asset ``totals``, and the ``next_numbers`` and open ``withdrawals`` of one or all sources."""
-        request = pb.FundingStatusRequest(source=source)
+    async def funding_status(self, source: str = "", *, omit_totals: bool = False) -> pb.FundingStatusResponse:
+        """Return the asset ``totals``, and the ``next_numbers`` and open ``withdrawals`` of one or all sources.
+
+        To save time, ``omit_totals`` lets the node leave out the totals.
+        """
+        request = pb.FundingStatusRequest(source=source, omit_totals=omit_totals)
         return await self._reads.read(lambda stub: stub.FundingStatus(request, timeout=self._timeout_s))
 
     # --- futures ---------------------------------------------------------------------------

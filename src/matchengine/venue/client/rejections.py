@@ -16,7 +16,7 @@ from matchengine.exchange import levels
 from matchengine.exchange.client_ids import FIRST_TEXT, MAX_TEXT_ID, number_of
 from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
 from matchengine.exchange.futures.checks import MAX_CONDITIONAL_ORDERS
-from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
+from matchengine.exchange.layout import MAX_ACCOUNTS
 from matchengine.exchange.phases import PHASES
 from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
 from matchengine.v1 import exchange_pb2 as pb
@@ -159,7 +159,7 @@ _OF_CONTRACTS: Final = {
 }
 _OF_LISTINGS: Final = {
     "DUPLICATE_INSTRUMENT": "{symbol} is listed already; `matchengine instrument change` gives it other sizes",
-    "TOO_MANY_INSTRUMENTS": f"the exchange has had its limit of {MAX_INSTRUMENTS} listings",
+    "TOO_MANY_INSTRUMENTS": "the exchange has had as many listings as its level allows; see `cluster status`",
     "INSTRUMENT_DELISTED": "{symbol} is delisted",
     "ORDERS_ARE_OPEN": "`matchengine instrument set {symbol} --phase halted --cancel-orders` cancels its open orders",
     "UNITS_DO_NOT_FIT": "a position, limit or rule of {symbol} is not a multiple of the new tick or lot",
@@ -190,7 +190,7 @@ async def read_facts(reader: ExchangeReader, command: pb.Command) -> RejectionFa
     """The facts for a command of the reader's account, without the level, as far as the cluster tells them."""
     facts, symbol = RejectionFacts(), _symbol_of(command)
     with contextlib.suppress(MatchEngineError):
-        facts = facts._replace(instruments=(await reader.instruments()).instruments)
+        facts = facts._replace(instruments=(await reader.instruments(listed_only=True)).instruments)
         if any(each.symbol == symbol for each in facts.instruments):
             facts = facts._replace(status=await reader.instrument_status(symbol))
             facts = facts._replace(account=await reader.account_status())

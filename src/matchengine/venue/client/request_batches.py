@@ -124,7 +124,7 @@ class Listing:
     """What the leader has told of the instruments and the level, by which a gateway packs its batches."""
 
     def __init__(self, *, with_contracts: bool = True) -> None:
-        self.known = pb.KnownListing()
+        self.known = pb.KnownListing(accepts_gaps=True)
         self.by_symbol: dict[str, Instrument] = {}
         self.omitted_contracts: set[str] = set()
         self._with_contracts = with_contracts
@@ -134,13 +134,13 @@ class Listing:
         count = self.known.instruments
         for each in told.instruments:
             # The response to another batch may have told of it, and of the one that has its symbol now.
-            if each.instrument == count + 1:
+            if each.instrument > count:
                 if self._with_contracts or not each.contract_asset:
                     self.by_symbol[each.symbol] = instrument_of(each)
                 else:
                     self.omitted_contracts.add(each.symbol)
-                count += 1
-        self.known = pb.KnownListing(level=max(self.known.level, told.level), instruments=count)
+                count = each.instrument
+        self.known = pb.KnownListing(level=max(self.known.level, told.level), instruments=count, accepts_gaps=True)
 
 
 def in_table(requests: Sequence[Request], listing: Listing) -> TimedBatch:
@@ -154,7 +154,7 @@ def in_table(requests: Sequence[Request], listing: Listing) -> TimedBatch:
         table.made_times[:] = [key.made_time for key in keys]
         table.owners[:] = [request.account for request in requests]
         # The session may resend the batch to any leader, also to one that would overlook a second key.
-        known = pb.KnownListing(guarded_level=known.level, instruments=known.instruments)
+        known = pb.KnownListing(guarded_level=known.level, instruments=known.instruments, accepts_gaps=True)
     batch = pb.SubmitRequest(packed=packed, listing=known, requests=table)
     return TimedBatch(batch, [request.window for request in requests])
 

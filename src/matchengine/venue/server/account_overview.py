@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery
-from matchengine.venue.server.balances import account_balances, wire_asset
+from matchengine.venue.server.balances import account_balances, assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in
@@ -18,12 +19,15 @@ from matchengine.venue.typed_records import full_rows
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import Asset
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.venue.journal.view import JournalView
     from matchengine.venue.server.work_share import WorkShare
 
 #: The accounts whose last report is remembered.
 _MAX_REMEMBERED: Final = 10_000
+#: Programs expect a row for each asset, and no exchange up to 0.8.0 had more assets than this.
+_MAX_SHOWN_ASSETS: Final = 4096
 
 
 class AccountOverviews:
@@ -35,15 +39,18 @@ class AccountOverviews:
         #: The time of a report by its account and sequence.  The last one of a quiet account lies deep in the files.
         self._report_times: dict[tuple[int, int], int] = {}
 
-    async def read(self, account: int, symbols: Collection[str], index: int) -> pb.AccountOverview:
+    async def read(self, request: pb.AccountRequest, symbols: Collection[str], index: int) -> pb.AccountOverview:
         """The overview of an account with positions in ``symbols``, at the entry ``index`` that was just applied."""
         engine = engine_of(self._node)
-        listed = [each.number for each in engine.instruments if not engine.is_delisted(each.number)]
+        account = request.account
+        listed = [each.number for each in engine.listed_instruments()]
         fees = [_fees(engine, number) for number in listed if number not in engine.futures.markets]
+        traded = [each for symbol in symbols for each in engine.instruments_with_symbol(symbol)]
+        traded.sort(key=attrgetter("number"))
         overview = pb.AccountOverview(
             balances=account_balances(engine, account, index).balances,
-            assets=map(wire_asset, engine.assets),
-            instruments=[wire_instrument(engine, each) for each in engine.instruments if each.symbol in symbols],
+            assets=() if request.omit_assets else map(wire_asset, _shown_assets(engine, listed)),
+            instruments=[wire_instrument(engine, each) for each in traded],
             max_maker_fee=max((maker for maker, _ in fees), default=0),
             max_taker_fee=max((taker for _, taker in fees), default=0),
         )
@@ -70,6 +77,14 @@ class AccountOverviews:
             self._report_times.clear()
         self._report_times[account, sequence] = report.exchange_time
         return report.exchange_time
+
+
+def _shown_assets(engine: MatchingEngine, listed: Iterable[int]) -> Sequence[Asset]:
+    """All assets, or if there are too many, the assets of the ``listed`` instruments."""
+    if len(engine.assets) <= _MAX_SHOWN_ASSETS:
+        return engine.assets
+    numbers = {number for instrument in listed for number in assets_of(engine, instrument)}
+    return [engine.assets[number - 1] for number in sorted(numbers)]
 
 
 def _last_report(query: ReportQuery, until: int, view: JournalView) -> Page[bytes]:

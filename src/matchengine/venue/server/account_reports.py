@@ -126,9 +126,8 @@ class AccountReports:
     def _held(self) -> Lots:
         """The account's positions of now, in the instruments that book them."""
         engine = self._subscribers.engine
-        booking = (each.number for each in engine.instruments if engine.rule(each.number, Rule.POSITIONS))
-        positions = ((number, engine.position(self._account, number)) for number in booking)
-        return {number: held.bought - held.sold for number, held in positions if held is not None}
+        positions = engine.positions(self._account).items()
+        return {number: held.bought - held.sold for number, held in positions if engine.rule(number, Rule.POSITIONS)}
 
     def _stand(self, held: Lots) -> pb.ReportsResponse:
         """A response with the client's sequence, and the positions there."""

@@ -65,14 +65,15 @@ def _limit_records(account: int, instrument: Instrument | None, limits: pb.Accou
     return b"".join(pack_setting(CommandType.SET_LIMIT, *each, number, account) for each in values.items())
 
 
-def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
-    """All limits and positions of an account."""
+def wire_account(engine: MatchingEngine, account: int, *, omit_settled: bool = False) -> pb.AccountResponse:
+    """The limits and positions of an account; ``omit_settled`` as in ``AccountRequest``."""
     response = pb.AccountResponse(limits=pb.AccountLimits(), frozen=engine.is_frozen(account))
     wide = [limit for limit in _LIMITS.fields if limit not in LIMIT_UNITS]
     _LIMITS.fill(response.limits, {limit: engine.limit(account, limit) for limit in wide}, None)
-    for instrument in engine.instruments:
-        if (position := engine.position(account, instrument.number)) is not None:
-            response.positions.append(_wire_position(engine, instrument, position))
+    for number, position in engine.positions(account).items():
+        is_settled = engine.is_delisted(number) and engine.instrument_assets(number) is not None
+        if not (omit_settled and is_settled):
+            response.positions.append(_wire_position(engine, engine.instruments[number - 1], position))
     return response
 
 

@@ -57,14 +57,18 @@ def page_of_balances(engine: MatchingEngine, first_account: int, only: Asset | N
     return pb.BalancesResponse(balances=balances, next_account=following)
 
 
-def funding_status(engine: MatchingEngine, source: str) -> pb.FundingStatusResponse:
-    """Of one source, or of all if it is ``""``."""
-    assets, totals, numbers = engine.assets, engine.asset_totals(), engine.funding_sources()
+def funding_status(engine: MatchingEngine, request: pb.FundingStatusRequest) -> pb.FundingStatusResponse:
+    """Of the request's source, or of all if it names none."""
+    source = request.source
+    assets = engine.assets
+    numbers = engine.funding_sources()
     status = pb.FundingStatusResponse(
-        totals={each.symbol: format_units(totals.get(each.number, 0), each.decimals) for each in assets},
         next_numbers={source: numbers.get(source, 1)} if source else numbers,
         frozen_accounts=engine.frozen_accounts(),
     )
+    if not request.omit_totals:
+        totals = engine.asset_totals()
+        status.totals.update({each.symbol: format_units(totals.get(each.number, 0), each.decimals) for each in assets})
     withdrawals = [each for each in engine.open_withdrawals() if source in ("", each.source)]
     status.open_withdrawals = len(withdrawals)
     for each in withdrawals[:_MAX_WITHDRAWALS]:

@@ -11,11 +11,10 @@ from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.util.answers import CHUNK_BYTES, pieces
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal.cursors import Batches, batches_after
-from matchengine.venue.journal.loops import loops
-from matchengine.venue.server.balances import wire_asset
-from matchengine.venue.server.instrument_status import wire_instrument
+from matchengine.venue.server.packed_reports import named_in
+from matchengine.venue.server.stream_definitions import StreamDefinitions
 from matchengine.venue.server.subscribers import LOG, UPDATES_PER_SLICE, Subscribers
-from matchengine.venue.typed_records import add_reports, full_row, instrument_in
+from matchengine.venue.typed_records import add_reports, full_rows
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
@@ -33,17 +32,12 @@ async def send_batches(
     subscribers: Subscribers, request: pb.BatchesRequest, send: Callable[[pb.BatchesResponse], Awaitable[None]]
 ) -> None:
     """Send the requested entries as packed records."""
-    engine = subscribers.engine
-    named_instruments = 0
-    named_assets = 0
+    definitions = StreamDefinitions(subscribers.engine)
 
     def responses_for(after: int, found: Batches) -> Iterator[pb.BatchesResponse]:
-        nonlocal named_instruments, named_assets
-        instruments = [wire_instrument(engine, each) for each in engine.instruments[named_instruments:]]
-        assets = [wire_asset(each) for each in engine.assets[named_assets:]]
-        named_instruments += len(instruments)
-        named_assets += len(assets)
-        return batch_responses(found, request, pb.BatchesResponse(index=after, instruments=instruments, assets=assets))
+        first = pb.BatchesResponse(index=after)
+        definitions.add_to(first, found.batches)
+        yield from batch_responses(found, request, first)
 
     await _send_entries(subscribers, request, responses_for, send)
 
@@ -92,7 +86,6 @@ def _report_responses(engine: MatchingEngine, after: int, found: Batches) -> Ite
         # The index stays, so that a client that overlooks the gap does not skip it when it reconnects.
         yield pb.DropCopyResponse(index=after, gap_until=found.until, complete_since=found.complete_since)
         return
-    assets = dict(enumerate(engine.assets, start=1))
     chunks = (chunk for batch in found.batches for chunk in batch.reports)
     parts = (part for chunk in chunks for part in _whole_reports(chunk, _TRANSLATED_BYTES))
     response = pb.DropCopyResponse(index=after)
@@ -103,8 +96,7 @@ def _report_responses(engine: MatchingEngine, after: int, found: Batches) -> Ite
             yield response
             response = pb.DropCopyResponse(index=after)
             size_bytes = 0
-        rows = (full_row(each, instrument_in(each, engine.instrument), assets) for each in loops.unpacked(records))
-        add_reports(response.reports, rows)
+        add_reports(response.reports, full_rows(records, *named_in(engine, records)))
         size_bytes += len(records)
     response.index = found.until
     yield response

@@ -37,6 +37,7 @@ from matchengine.venue.server.account_overview import AccountOverviews
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
+from matchengine.venue.server.instrument_lists import requested_instruments
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
@@ -57,6 +58,8 @@ MAX_ORDERS: Final = 1000
 _FEW_LEVELS: Final = 100
 #: The same for a list of instruments.
 _FEW_INSTRUMENTS: Final = 32
+#: Instruments or assets of a long list, after which the node does other work.
+_DEFINITIONS_PER_TURN: Final = 512
 #: The ``known_since`` of a node that lacks nothing.
 _EVER: Final = 1
 _OPEN: Final = (chr(OrdStatus.NEW), chr(OrdStatus.PARTIALLY_FILLED))
@@ -213,15 +216,26 @@ class MarketDataService(MarketDataServicer):
 
     @unary
     async def Instruments(self, request: pb.InstrumentsRequest) -> pb.InstrumentsResponse:
-        """All instruments, in order of their numbers."""
-        index = await self._node.read_index()
+        """The requested instruments, in order of their numbers."""
+        response = pb.InstrumentsResponse(index=await self._node.read_index())
         engine = engine_of(self._node)
+        chosen = requested_instruments(engine, request)
+        if request.with_sequences:
+            response.sequences.extend(engine.book_sequence(each.number) for each in chosen)
         # Waiting for a turn would split the answers to reads that have come together.
-        async with self._turns.next() if len(engine.instruments) > _FEW_INSTRUMENTS else nullcontext():
-            index = await self._node.wait_applied(index)
-            listed = [wire_instrument(engine, instrument) for instrument in engine.instruments]
-        sequences = [engine.book_sequence(each.instrument) for each in listed] if request.with_sequences else []
-        return pb.InstrumentsResponse(instruments=listed, index=index, sequences=sequences)
+        if len(chosen) <= _FEW_INSTRUMENTS:
+            response.instruments.extend(wire_instrument(engine, each) for each in chosen)
+            return response
+        listed = {each.number for each in engine.listed_instruments()}
+        for start in range(0, len(chosen), _DEFINITIONS_PER_TURN):
+            async with self._turns.next():
+                await self._node.wait_applied(response.index)
+                for each in chosen[start : start + _DEFINITIONS_PER_TURN]:
+                    instrument = wire_instrument(engine, each)
+                    # A change between two turns delists an instrument, and its successor is not in this response.
+                    instrument.delisted = each.number not in listed
+                    response.instruments.append(instrument)
+        return response
 
     @unary
     async def InstrumentStatus(self, request: pb.InstrumentStatusRequest) -> pb.InstrumentStatusResponse:
@@ -235,18 +249,24 @@ class MarketDataService(MarketDataServicer):
         """Limits and positions."""
         index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
-        response = wire_account(engine_of(self._node), request.account)
+        response = wire_account(engine_of(self._node), request.account, omit_settled=request.omit_settled)
         response.index = index
         if request.with_overview:
             symbols = {position.symbol for position in response.positions}
-            response.overview.CopyFrom(await self._overviews.read(request.account, symbols, index))
+            response.overview.CopyFrom(await self._overviews.read(request, symbols, index))
         return response
 
     @unary
-    async def Assets(self, _request: pb.AssetsRequest) -> pb.AssetsResponse:
+    async def Assets(self, request: pb.AssetsRequest) -> pb.AssetsResponse:
         """All assets, in order of their numbers."""
         index = await self._node.read_index()
-        return pb.AssetsResponse(assets=map(balances.wire_asset, engine_of(self._node).assets), index=index)
+        response = pb.AssetsResponse(index=index)
+        assets = () if request.index_only else tuple(engine_of(self._node).assets)
+        for count, asset in enumerate(assets, 1):
+            response.assets.append(balances.wire_asset(asset))
+            if count % _DEFINITIONS_PER_TURN == 0:
+                await asyncio.sleep(0)
+        return response
 
     @unary
     async def Balances(self, request: pb.AccountRequest) -> pb.BalancesResponse:
@@ -270,7 +290,7 @@ class MarketDataService(MarketDataServicer):
         """Totals, sources and open withdrawals."""
         await self._node.read_index()
         engine = engine_of(self._node)
-        index, status = await self._node.examine(lambda: balances.funding_status(engine, request.source))
+        index, status = await self._node.examine(lambda: balances.funding_status(engine, request))
         status.index = index
         return status
 
@@ -332,7 +352,7 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int, status: Ful
 
 def instruments_with(engine: MatchingEngine, symbol: str) -> dict[int, Instrument]:
     """All instruments that have had a symbol, by number and in their order."""
-    return {each.number: each for each in engine.instruments if each.symbol == symbol}
+    return {each.number: each for each in engine.instruments_with_symbol(symbol)}
 
 
 def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:

@@ -45,6 +45,9 @@ def engine_of(node: RaftNode) -> MatchingEngine:
 # --- exchange metrics ----------------------------------------------------------------------
 # The metrics of the exchange on a node.
 
+#: Each series costs the node time at every scrape, and Prometheus memory.
+_MAX_SUPPLY_SERIES: Final = 4096
+
 
 def add_exchange_metrics(node: RaftNode) -> None:
     """Show the exchange of ``node`` in its metrics."""
@@ -60,13 +63,17 @@ def add_exchange_metrics(node: RaftNode) -> None:
         "INSUFFICIENT_FUNDS counts orders without funds."
     )
     node.add_metric("rejects_total", text, lambda: {why.name: n for why, n in engine.reasons().items()}, "reason")
-    text = "Total balance of all accounts (deposits minus posted withdrawals), as a float; equal on all nodes."
+    text = (
+        "Total balance of all accounts (deposits minus posted withdrawals), as a float; equal on all nodes. "
+        "Only the first 4,096 assets have a series."
+    )
     node.add_metric("asset_supply", text, lambda: _supplies(engine), "asset")
 
 
 def _supplies(engine: MatchingEngine) -> dict[str, float]:
     totals = engine.asset_totals()
-    return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in engine.assets}
+    assets = engine.assets[:_MAX_SUPPLY_SERIES]
+    return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in assets}
 
 
 # --- passing time --------------------------------------------------------------------------

@@ -68,6 +68,7 @@ from matchengine.venue.server.batches import OrderRate, check_gateway_orders, ch
 from matchengine.venue.server.funding_ids import fund_once
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
+from matchengine.venue.server.instrument_lists import lacking_instruments
 from matchengine.venue.server.instrument_rules import (
     check_daily_times,
     check_fees,
@@ -223,7 +224,7 @@ class _Batches:
         if request.HasField("listing") and self._knows_later_listing(known):
             engine, level = engine_of(self._node), level_of(self._node)
             if level >= PACKING_GATEWAYS:
-                lacking = engine.instruments[known.instruments : known.instruments + _INSTRUMENTS_AT_ONCE]
+                lacking = lacking_instruments(engine, known, _INSTRUMENTS_AT_ONCE)
                 response.listing.level = level
                 response.listing.instruments.extend(wire_instrument(engine, each) for each in lacking)
         return response

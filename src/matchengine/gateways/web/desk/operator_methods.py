@@ -115,7 +115,7 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
         return {
             "account": account,
             "name": name_of(account, traders, names),
-            "blocked": (await reader.for_account(account).account_status()).limits.blocked,
+            "blocked": (await reader.for_account(account).account_status(omit_settled=True)).limits.blocked,
             "keys": len(keys[account]),
             "apiKeys": keys[account],
             "balances": balances[account],
@@ -126,7 +126,7 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
         "accounts": await desk.server.read_each(known[:limit], row),
         "nextAccount": known[limit] if len(known) > limit else None,
         "assets": [{"asset": each.symbol, "decimals": each.decimals} for each in await reader.assets()],
-        "nextDeposit": (await reader.funding_status(_SOURCE)).next_numbers[_SOURCE],
+        "nextDeposit": (await reader.funding_status(_SOURCE, omit_totals=True)).next_numbers[_SOURCE],
     }
 
 
@@ -204,7 +204,7 @@ async def _latest_fills(
 async def actions(desk: Desk, call: Call) -> dict[str, Any]:
     """The latest actions between two indexes of the log, as far as one search gets."""
     reader = desk.server.reader_of(call)
-    end = (await reader.instruments()).index + 1
+    end = await reader.current_index() + 1
     after = call.parameters.number("after", 0)
     until = min(call.parameters.number("before", end, low=1), end) - 1
     found = await latest_actions(reader, after, until)
@@ -297,7 +297,7 @@ async def block(desk: Desk, call: Call) -> dict[str, str]:
     text = f"{'blocked' if is_blocked else 'unblocked'} account {account}"
     async with _session(desk, call) as client:
         if await _is_resent(desk, call):
-            status = await desk.server.reader_of(call).for_account(account).account_status()
+            status = await desk.server.reader_of(call).for_account(account).account_status(omit_settled=True)
             return _done_before(text, is_in_effect=status.limits.blocked == is_blocked)
         await client.set_limits(account, blocked=is_blocked)
     return {"text": text}

@@ -90,7 +90,7 @@ async def positions(desk: Desk, call: Call) -> list[dict[str, Any]]:
     """The account's positions in listed markets, with their profits at the last prices."""
     reader = desk.server.reader_of(call)
     rows = []
-    held = [each for each in traded(await reader.account_status()) if not each.delisted]
+    held = [each for each in traded(await reader.account_status(omit_settled=True)) if not each.delisted]
     desk.server.limiter.charge(call.client, len(held))
     for position, status in zip(held, await desk.market_data.statuses([each.symbol for each in held]), strict=True):
         try:

@@ -128,7 +128,7 @@ async def _wallet(futures: Futures, call: Call) -> WalletResponse:
 
 
 async def _rights(futures: Futures, call: Call) -> dict[str, Any]:
-    limits = (await futures.server.reader_of(call).account_status()).limits
+    limits = (await futures.server.reader_of(call).account_status(omit_settled=True)).limits
     rights = {"canTrade": not limits.blocked, "canDeposit": True, "canWithdraw": True}
     return {"feeTier": 0, **rights, "multiAssetsMargin": False, "tradeGroupId": -1, "updateTime": 0}
 

@@ -74,7 +74,7 @@ class AllMarketsFeed(SharedFeed):
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`.  The read keeps a subscription from being confirmed while the cluster is lost."""
-        await self._reader.instruments()
+        await self._reader.instruments(listed_only=True)
         return self.sequence
 
     async def follow(self) -> None:
@@ -95,13 +95,10 @@ class AllMarketsFeed(SharedFeed):
                 await self._tell_changes(stream, now)
 
     async def _read_last_trades(self) -> None:
-        listed = await self._reader.instruments(with_sequences=True)
+        listed = await self._reader.instruments(with_sequences=True, listed_only=True)
         markets = zip(listed.instruments, listed.sequences, strict=True)
         names = self._select(listed.instruments)
-        # A delisted instrument may have had the same symbol.
-        sequences = {
-            market.symbol: sequence for market, sequence in markets if market.symbol in names and not market.delisted
-        }
+        sequences = {market.symbol: sequence for market, sequence in markets if market.symbol in names}
         changed = [symbol for symbol, sequence in sequences.items() if sequence != self._sequences.get(symbol)]
         found = await self._read_each(changed, lambda symbol: self._history.last_trade(symbol, sequences[symbol]))
         known = self._last_trades | dict(zip(changed, found, strict=True))

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Final, Protocol
 
 from matchengine.errors import RefusedError
+from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed, BinanceBookFeed, BinanceTradeFeed
 from matchengine.gateways.web.market.charts import Charts
@@ -45,7 +46,7 @@ class MarketData:
 
     def __init__(self, server: Server) -> None:
         self.server = server
-        self.history = MarketHistory(server.reader)
+        self.history = MarketHistory(server.reader, as_binance=server.as_binance)
         self.charts = Charts(self.history, server.clock)
         self.trades = SharedFeeds(self._trade_feed, _MAX_FEEDS)
         self.tickers = SharedFeeds(self._ticker_feed, _MAX_FEEDS)
@@ -53,8 +54,8 @@ class MarketData:
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self._instruments: Sequence[pb.Instrument] = ()
         self._symbols: list[str] = []
-        #: The symbols of all markets, including delisted ones.
-        self._ever_listed: set[str] = set()
+        #: Whether a symbol is or was a market's.  Symbols that are not listed now are added when a client names them.
+        self._was_listed: dict[str, bool] = {}
         #: The symbols of the instruments of other products.
         self.hidden: set[str] = set()
         #: Those of them that stand in for a market of this product, by that market's name.
@@ -102,7 +103,7 @@ class MarketData:
         """Forget the markets of a cluster that another one has replaced."""
         self._instruments = ()
         self._symbols = []
-        self._ever_listed = set()
+        self._was_listed = {}
         self.hidden = set()
         self._stand_ins = {}
         self._quoted = []
@@ -119,16 +120,29 @@ class MarketData:
 
     async def symbols(self) -> list[str]:
         """The symbols of all markets, as they are now."""
-        listed = await self.server.reader.instruments()
+        listed = await self.server.reader.instruments(listed_only=True)
         self._note_markets(listed.instruments)
         return self._symbols
+
+    async def refresh(self, name: str) -> None:
+        """Learn whether the market that a client names has been listed or delisted just now."""
+        symbol = name + self.suffix
+        is_still_listed = symbol in self._symbols and await self._has_market(symbol, listed_only=True)
+        if not is_still_listed:
+            await self.symbols()
+
+    async def _has_market(self, symbol: str, *, listed_only: bool) -> bool:
+        if len(symbol) > MAX_SYMBOL_BYTES:
+            return False
+        found = await self.server.reader.instruments(symbol=symbol, listed_only=listed_only)
+        return any(map(self.is_own, found.instruments))
 
     def _note_markets(self, instruments: Sequence[pb.Instrument]) -> None:
         self._looked_s = asyncio.get_running_loop().time()
         self._instruments = instruments
         own = [*filter(self.is_own, instruments)]
         self._symbols = [each.symbol for each in own if not each.delisted]
-        self._ever_listed = {each.symbol for each in own}
+        self._was_listed = {each.symbol: True for each in own}
         self.hidden = {each.symbol for each in instruments if not (self.is_own(each) or each.delisted)}
         stand_ins = stand_ins_among(instruments)
         self._stand_ins = {name: symbol for name, symbol in stand_ins.items() if symbol in self.hidden}
@@ -146,9 +160,11 @@ class MarketData:
     async def ever_listed(self, name: str) -> str:
         """The same for a read of the past, which also finds a delisted market."""
         symbol = name + self.suffix
-        if symbol not in self._ever_listed:
+        if not self._was_listed.get(symbol):
             await self._look_again()
-        if symbol not in self._ever_listed:
+        if symbol not in self._was_listed:
+            self._was_listed[symbol] = await self._has_market(symbol, listed_only=False)
+        if not self._was_listed[symbol]:
             raise not_listed(symbol)
         return symbol
 

@@ -17,18 +17,22 @@ from matchengine.venue.typed_records import ReportRow, ReportType
 _WITHIN_THE_ACCOUNT: Final = (pb.CHANGE_KIND_WITHDRAWAL_RESERVED, pb.CHANGE_KIND_WITHDRAWAL_VOIDED)
 
 
-async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountResponse, list[dict[str, str]]]:
-    """The account, and a row for each asset of the exchange and each other name in a market without assets.
+async def read_account(
+    reader: ExchangeReader, quote: str, *, omit_zeros: bool = False
+) -> tuple[pb.AccountResponse, list[dict[str, str]]]:
+    """The account, and a row for each asset of its overview and each other name in a market without assets.
 
     For ``quote``, see :func:`markets.market_of`.
     """
-    account = await reader.account_status(with_overview=True)
+    account = await reader.account_status(with_overview=True, omit_assets=omit_zeros, omit_settled=True)
     overview = account.overview if account.HasField("overview") else await _read_from_older_node(reader)
     owned = {each.symbol: ("0", "0") for each in overview.assets}
     owned |= {each.asset: (each.free, each.locked) for each in overview.balances}
     funded = {each.symbol for each in overview.instruments if each.HasField("assets") or not is_spot(each)}
     # A position never adds to a true balance: a bot would spend what the account does not have.
     found = _traded([each for each in account.positions if each.symbol not in funded], quote) | owned
+    if omit_zeros:
+        found = {asset: amounts for asset, amounts in found.items() if any(map(Decimal, amounts))}
     return account, [
         {"asset": asset, "free": fixed(free), "locked": fixed(locked)} for asset, (free, locked) in found.items()
     ]

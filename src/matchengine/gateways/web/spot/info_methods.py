@@ -53,7 +53,9 @@ def _symbol_row(spot: Spot, market: Market) -> dict[str, Any]:
 
 
 async def _statuses(spot: Spot, call: Call) -> list[pb.InstrumentStatusResponse]:
-    if call.parameters.has("symbol") or call.parameters.has("symbols"):
+    if call.parameters.has("symbol"):
+        await spot.market_data.refresh(call.parameters.peek("symbol"))
+    elif call.parameters.has("symbols"):
         await spot.market_data.symbols()  # a market may have been listed or delisted just now
     return await spot.market_data.statuses(await chosen_symbols(spot, call))
 
@@ -105,7 +107,7 @@ async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
 async def order_rate(spot: Spot, call: Call) -> list[dict[str, Any]]:
     """The account's limits of orders, and what it has used of them at this gateway."""
     reader = spot.server.reader_of(call)
-    account, last_report = await asyncio.gather(reader.account_status(), reader.last_report())
+    account, last_report = await asyncio.gather(reader.account_status(omit_settled=True), reader.last_report())
     await spot.unfilled.read_fills(reader, last_report)
     limit = account.limits.max_rate
     row = {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": limit}
@@ -117,5 +119,5 @@ async def own_filters(spot: Spot, call: Call) -> dict[str, Any]:
     """The filters of a market, with the limits of the account."""
     reader = spot.server.reader_of(call)
     symbol = await spot.market_data.listed(call.parameters.text("symbol"))
-    status, account = await asyncio.gather(reader.instrument_status(symbol), reader.account_status())
+    status, account = await asyncio.gather(reader.instrument_status(symbol), reader.account_status(omit_settled=True))
     return filters.of_account(market_of(status, spot.server.settings.quote), spot.strict, account)

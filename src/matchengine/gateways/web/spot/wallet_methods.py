@@ -27,7 +27,7 @@ _OTHER_STATES: Final = dict.fromkeys(("freeze", "withdrawing", "ipoable"), _NOTH
 
 async def _is_blocked(spot: Spot, call: Call) -> bool:
     """Whether the account's new orders are rejected.  The nodes refuse the read if the account is not granted."""
-    return (await spot.server.reader_of(call).account_status()).limits.blocked
+    return (await spot.server.reader_of(call).account_status(omit_settled=True)).limits.blocked
 
 
 async def _has_futures(spot: Spot) -> bool:
