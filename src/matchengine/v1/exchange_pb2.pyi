@@ -1114,7 +1114,7 @@ class AccountRequest(_message.Message):
     def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., with_overview: _Optional[bool] = ..., omit_assets: _Optional[bool] = ..., omit_settled: _Optional[bool] = ...) -> None: ...
 
 class Position(_message.Message):
-    __slots__ = ("symbol", "quantity", "bought", "bought_amount", "sold", "sold_amount", "fees", "limits", "delisted", "cash", "bought_avg_px", "sold_avg_px")
+    __slots__ = ("symbol", "quantity", "bought", "bought_amount", "sold", "sold_amount", "fees", "limits", "delisted", "cash", "bought_avg_px", "sold_avg_px", "instrument", "base_fees")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     QUANTITY_FIELD_NUMBER: _ClassVar[int]
     BOUGHT_FIELD_NUMBER: _ClassVar[int]
@@ -1127,6 +1127,8 @@ class Position(_message.Message):
     CASH_FIELD_NUMBER: _ClassVar[int]
     BOUGHT_AVG_PX_FIELD_NUMBER: _ClassVar[int]
     SOLD_AVG_PX_FIELD_NUMBER: _ClassVar[int]
+    INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
+    BASE_FEES_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     quantity: str
     bought: str
@@ -1139,7 +1141,9 @@ class Position(_message.Message):
     cash: str
     bought_avg_px: str
     sold_avg_px: str
-    def __init__(self, symbol: _Optional[str] = ..., quantity: _Optional[str] = ..., bought: _Optional[str] = ..., bought_amount: _Optional[str] = ..., sold: _Optional[str] = ..., sold_amount: _Optional[str] = ..., fees: _Optional[str] = ..., limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., delisted: _Optional[bool] = ..., cash: _Optional[str] = ..., bought_avg_px: _Optional[str] = ..., sold_avg_px: _Optional[str] = ...) -> None: ...
+    instrument: int
+    base_fees: str
+    def __init__(self, symbol: _Optional[str] = ..., quantity: _Optional[str] = ..., bought: _Optional[str] = ..., bought_amount: _Optional[str] = ..., sold: _Optional[str] = ..., sold_amount: _Optional[str] = ..., fees: _Optional[str] = ..., limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., delisted: _Optional[bool] = ..., cash: _Optional[str] = ..., bought_avg_px: _Optional[str] = ..., sold_avg_px: _Optional[str] = ..., instrument: _Optional[int] = ..., base_fees: _Optional[str] = ...) -> None: ...
 
 class AccountResponse(_message.Message):
     __slots__ = ("limits", "positions", "index", "frozen", "overview")
@@ -1228,7 +1232,7 @@ class InstrumentStatusResponse(_message.Message):
     def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., phase_changes: _Optional[_Iterable[_Union[PhaseChange, _Mapping]]] = ..., sequence: _Optional[int] = ..., gap: _Optional[bool] = ...) -> None: ...
 
 class Instrument(_message.Message):
-    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted", "assets", "contract_asset")
+    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted", "assets", "contract_asset", "final_price")
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     TICK_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -1236,6 +1240,7 @@ class Instrument(_message.Message):
     DELISTED_FIELD_NUMBER: _ClassVar[int]
     ASSETS_FIELD_NUMBER: _ClassVar[int]
     CONTRACT_ASSET_FIELD_NUMBER: _ClassVar[int]
+    FINAL_PRICE_FIELD_NUMBER: _ClassVar[int]
     instrument: int
     symbol: str
     tick_size: str
@@ -1243,14 +1248,15 @@ class Instrument(_message.Message):
     delisted: bool
     assets: InstrumentAssets
     contract_asset: str
-    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., contract_asset: _Optional[str] = ...) -> None: ...
+    final_price: str
+    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., contract_asset: _Optional[str] = ..., final_price: _Optional[str] = ...) -> None: ...
 
 class TotalsRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class TotalsResponse(_message.Message):
-    __slots__ = ("orders", "trades", "rejects", "index")
+    __slots__ = ("orders", "trades", "rejects", "index", "lifetime_limits")
     class RejectsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1262,11 +1268,23 @@ class TotalsResponse(_message.Message):
     TRADES_FIELD_NUMBER: _ClassVar[int]
     REJECTS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    LIFETIME_LIMITS_FIELD_NUMBER: _ClassVar[int]
     orders: int
     trades: int
     rejects: _containers.ScalarMap[str, int]
     index: int
-    def __init__(self, orders: _Optional[int] = ..., trades: _Optional[int] = ..., rejects: _Optional[_Mapping[str, int]] = ..., index: _Optional[int] = ...) -> None: ...
+    lifetime_limits: _containers.RepeatedCompositeFieldContainer[LifetimeLimit]
+    def __init__(self, orders: _Optional[int] = ..., trades: _Optional[int] = ..., rejects: _Optional[_Mapping[str, int]] = ..., index: _Optional[int] = ..., lifetime_limits: _Optional[_Iterable[_Union[LifetimeLimit, _Mapping]]] = ...) -> None: ...
+
+class LifetimeLimit(_message.Message):
+    __slots__ = ("resource", "used", "limit")
+    RESOURCE_FIELD_NUMBER: _ClassVar[int]
+    USED_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    resource: str
+    used: int
+    limit: int
+    def __init__(self, resource: _Optional[str] = ..., used: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class InstrumentsRequest(_message.Message):
     __slots__ = ("with_sequences", "listed_only", "symbol", "index_only")

@@ -213,7 +213,7 @@ class ContractSettings(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., leverage: _Optional[int] = ..., isolated: _Optional[bool] = ..., max_notional: _Optional[str] = ...) -> None: ...
 
 class WalletResponse(_message.Message):
-    __slots__ = ("asset", "wallet", "cross_wallet", "unrealized_profit", "cross_unrealized_profit", "position_margin", "order_margin", "maintenance_margin", "available", "withdrawable", "hedge_mode", "exempt", "settings", "positions", "update_time", "sequence", "index")
+    __slots__ = ("asset", "wallet", "cross_wallet", "unrealized_profit", "cross_unrealized_profit", "position_margin", "order_margin", "maintenance_margin", "available", "withdrawable", "hedge_mode", "exempt", "settings", "positions", "update_time", "sequence", "index", "unearned")
     ASSET_FIELD_NUMBER: _ClassVar[int]
     WALLET_FIELD_NUMBER: _ClassVar[int]
     CROSS_WALLET_FIELD_NUMBER: _ClassVar[int]
@@ -231,6 +231,7 @@ class WalletResponse(_message.Message):
     UPDATE_TIME_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    UNEARNED_FIELD_NUMBER: _ClassVar[int]
     asset: str
     wallet: str
     cross_wallet: str
@@ -248,7 +249,8 @@ class WalletResponse(_message.Message):
     update_time: int
     sequence: int
     index: int
-    def __init__(self, asset: _Optional[str] = ..., wallet: _Optional[str] = ..., cross_wallet: _Optional[str] = ..., unrealized_profit: _Optional[str] = ..., cross_unrealized_profit: _Optional[str] = ..., position_margin: _Optional[str] = ..., order_margin: _Optional[str] = ..., maintenance_margin: _Optional[str] = ..., available: _Optional[str] = ..., withdrawable: _Optional[str] = ..., hedge_mode: _Optional[bool] = ..., exempt: _Optional[bool] = ..., settings: _Optional[_Iterable[_Union[ContractSettings, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[FuturesPosition, _Mapping]]] = ..., update_time: _Optional[int] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    unearned: str
+    def __init__(self, asset: _Optional[str] = ..., wallet: _Optional[str] = ..., cross_wallet: _Optional[str] = ..., unrealized_profit: _Optional[str] = ..., cross_unrealized_profit: _Optional[str] = ..., position_margin: _Optional[str] = ..., order_margin: _Optional[str] = ..., maintenance_margin: _Optional[str] = ..., available: _Optional[str] = ..., withdrawable: _Optional[str] = ..., hedge_mode: _Optional[bool] = ..., exempt: _Optional[bool] = ..., settings: _Optional[_Iterable[_Union[ContractSettings, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[FuturesPosition, _Mapping]]] = ..., update_time: _Optional[int] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ..., unearned: _Optional[str] = ...) -> None: ...
 
 class PositionsRequest(_message.Message):
     __slots__ = ("symbol", "first_account")

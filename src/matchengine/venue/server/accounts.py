@@ -8,7 +8,13 @@ from typing import TYPE_CHECKING, Final
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.bounds import LIMIT_UNITS
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, pack_setting
-from matchengine.exchange.decimals import format_amount, format_average, format_millionths, format_quantity
+from matchengine.exchange.decimals import (
+    format_amount,
+    format_average,
+    format_millionths,
+    format_quantity,
+    format_rare_units,
+)
 from matchengine.exchange.grants import MAX_TRADER_BYTES, TRADER, pack_grants
 from matchengine.exchange.layout import KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
@@ -98,7 +104,10 @@ def _wire_position(engine: MatchingEngine, instrument: Instrument, position: Pos
         sold_avg_px=format_average(instrument, position.sold_amount, position.sold),
         limits=pb.AccountLimits(),
         delisted=engine.is_delisted(instrument.number),
+        instrument=instrument.number,
     )
+    if named and position.has_base_fees:
+        wire.base_fees = format_rare_units(position.base_fees, engine.assets[named.base - 1].decimals)
     _LIMITS.fill(wire.limits, {limit: getattr(position, _LIMITS.fields[limit]) for limit in LIMIT_UNITS}, instrument)
     return wire
 

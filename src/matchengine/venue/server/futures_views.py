@@ -94,6 +94,8 @@ def wire_wallet(engine: MatchingEngine, account: int) -> pb.WalletResponse:
         "available": wallet.available(),
         "withdrawable": futures.withdrawable(wallet),
     }
+    if wallet.unearned is not None:
+        sums["unearned"] = wallet.unearned
     for field, units in sums.items():
         setattr(response, field, _amount(futures.any_contract(), units))
     response.asset = futures.any_contract().asset.symbol

@@ -116,12 +116,15 @@ def with_phase_changes(
 def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instrument:
     """The definition of an instrument."""
     market = engine.futures.markets.get(instrument.number)
+    is_delisted = engine.is_delisted(instrument.number)
+    final_price = engine.last_price(instrument.number) if is_delisted else 0
     return pb.Instrument(
         instrument=instrument.number,
         symbol=instrument.symbol,
         tick_size=format_price(instrument, 1),
         lot_size=format_quantity(instrument, 1),
-        delisted=engine.is_delisted(instrument.number),
+        delisted=is_delisted,
+        final_price=format_price(instrument, final_price) if final_price else "",
         assets=_wire_assets(engine, instrument),
         contract_asset=market.contract.asset.symbol if market else "",
     )

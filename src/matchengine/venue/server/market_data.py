@@ -39,6 +39,7 @@ from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_lists import requested_instruments
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
+from matchengine.venue.server.lifetime_limits import lifetime_limits
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
@@ -307,7 +308,8 @@ class MarketDataService(MarketDataServicer):
         engine = engine_of(self._node)
         _, orders, trades = engine.totals()
         rejects = {reason.name: count for reason, count in engine.reasons().items() if reason not in _ENDINGS}
-        return pb.TotalsResponse(orders=orders, trades=trades, rejects=rejects, index=index)
+        limits = lifetime_limits(self._node)
+        return pb.TotalsResponse(orders=orders, trades=trades, rejects=rejects, index=index, lifetime_limits=limits)
 
     @unary
     async def GatewaySessions(self, _request: pb.GatewaySessionsRequest) -> pb.GatewaySessionsResponse:
