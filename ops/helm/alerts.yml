@@ -275,6 +275,13 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the possible sessions are open"
           action: "`matchengine session list` shows whose they are, and `matchengine session close` ends them."
 
+      - alert: MatchengineLifetimeLimit
+        expr: max by (job, resource) (matchengine_lifetime_used / matchengine_lifetime_limit) >= 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "The exchange has used {{ $value | humanizePercentage }} of the {{ $labels.resource }} that it can ever have"
+          action: Raise the feature level if that allows more, or plan a further cluster (docs/reference/limits.md).
+
       - alert: MatchengineFilesFull
         expr: process_open_fds{job=~"matchengine.*"} / process_max_fds > 0.8
         labels: {severity: warning}

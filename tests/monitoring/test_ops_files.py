@@ -101,6 +101,14 @@ def expires_in(days):
     return {'matchengine_certificate_expiry_timestamp_seconds{certificate="node",instance="a"}': f"{days * 86400}x40"}
 
 
+def lifetime_use(**percents):
+    return {
+        f'matchengine_lifetime_{name}{{instance="a",resource="{resource}"}}': f"{value}x40"
+        for resource, used in percents.items()
+        for name, value in (("used", used), ("limit", 100))
+    }
+
+
 def export(**metrics):
     """The metrics of an exporter."""
     return {f'matchengine_export_{name}{{instance="a"}}': values for name, values in metrics.items()}
@@ -199,6 +207,7 @@ CASES = {
         three("sessions", "4000x40") | three("sessions_limit", "4096x40"),
         three("sessions", "40x40") | three("sessions_limit", "4096x40"),
     ),
+    "LifetimeLimit": (lifetime_use(assets=80, busts=0), lifetime_use(assets=79, busts=79)),
     "FilesFull": (
         {'process_open_fds{instance="a"}': "900x40", 'process_max_fds{instance="a"}': "1024x40"},
         {'process_open_fds{instance="a"}': "90x40", 'process_max_fds{instance="a"}': "1024x40"},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from textwrap import fill
 from typing import Annotated, Final, NoReturn, TypeAlias
 
@@ -33,6 +33,8 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
+from matchengine.v1.exchange_pb2 import LifetimeLimit, TotalsRequest
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.v1.journal_pb2 import AcceptLossRequest, JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.ranges import Ranges, difference, union
@@ -48,6 +50,8 @@ _HEADERS: Final = ("id", "address", "role", "term", "applied", "lag", "heard", "
 _NUMBERS: Final = ("term", "applied", "lag", "heard")
 #: Longer times are shown in seconds.
 _LONG_MS: Final = 10_000
+#: The share of a lifetime limit from which the status warns, as the alert does.
+_WARNING_PERCENT: Final = 80
 
 app = App(
     name="cluster",
@@ -70,8 +74,8 @@ def status(
 
     `lag` is the number of entries that the leader has committed but the node has not applied. `heard` is the time since
     the node's last contact with a leader. State hashes are compared at an index that all nodes have applied. `-` means
-    unknown. The lines below the table show how far back each node's journal is complete. With `--json`, the command
-    prints one object per line.
+    unknown. The lines below the table show how far back each node's journal is complete, and each lifetime limit of
+    which 80 % is used. With `--json`, the command prints one object per line.
 
     The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
     no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock or cannot take
@@ -87,8 +91,8 @@ def status(
     known = parse_addresses(addresses)
     if watch:
         run(_watch(known, tls, json))
-    found, journals = run(_probe(known, tls))
-    _show(found, journals, json)
+    found, journals, limits = run(_probe(known, tls))
+    _show(found, journals, json, limits)
     if loss := union(*map(lost, journals.values())):
         complain(
             f"no member has {entries_text(loss)} of the journal; put their files back on one node "
@@ -97,17 +101,20 @@ def status(
     return _verdict(found) or (Exit.DEGRADED if loss else Exit.OK)
 
 
-def _show(found: ClusterStatus, journals: Journals, json: bool) -> None:
+def _show(found: ClusterStatus, journals: Journals, json: bool, limits: Sequence[LifetimeLimit] = ()) -> None:
     if json:
         for node in found.nodes:
             journal = _journal_keys(journals[node.address]) if node.address in journals else None
             print(json_line({**compat.with_old_status_keys(node), "journal": journal}), flush=True)
+        for line in _limit_lines(limits):
+            complain(line)
         return
     console().print(_table(found))
     for line in (
         _quorum_line(found),
         _levels_line(found),
         *map(printable, _identity_lines(found) + _journal_lines(found, journals) + troubles_of(found)),
+        *map(printable, _limit_lines(limits)),
     ):
         print(line, flush=True)
 
@@ -120,8 +127,9 @@ async def _watch(addresses: tuple[str, ...], tls: str, json: bool) -> NoReturn:
             found = await probe_cluster(Admin(channels), addresses, 0, with_hashes=False)
             committed, now = found.leader.commit_index if found.leader else 0, clock()
             journals = await _journals(found, channels)
+            limits = await _lifetime_limits(found, channels)
             console().clear()  # does nothing unless it is a terminal
-            _show(found, journals, json)
+            _show(found, journals, json, limits)
             if known and committed and not json:
                 print(f"{(committed - known) / (now - at):,.1f} entries/s", flush=True)
             known, at = committed, now
@@ -242,7 +250,7 @@ def _identity_lines(found: ClusterStatus) -> list[str]:
     return own + [f"{node.address} answers for {cluster_name(node.cluster_id or '')}" for node in found.strangers]
 
 
-async def _probe(addresses: tuple[str, ...], tls: str) -> tuple[ClusterStatus, Journals]:
+async def _probe(addresses: tuple[str, ...], tls: str) -> tuple[ClusterStatus, Journals, Sequence[LifetimeLimit]]:
     channels = Channels(tls)
     try:
         admin = Admin(channels)
@@ -256,7 +264,7 @@ async def _probe(addresses: tuple[str, ...], tls: str) -> tuple[ClusterStatus, J
             silent = (node.address for node in found.nodes if node.role is MemberRole.NO_ANSWER)
             for reason in filter(None, await asyncio.gather(*map(channels.explain_silence, silent))):
                 complain(reason)
-        return found, await _journals(found, channels)
+        return found, await _journals(found, channels), await _lifetime_limits(found, channels)
     finally:
         await channels.close()
 
@@ -335,6 +343,25 @@ def _age(milliseconds: float | None) -> str:
     return f"{milliseconds:.0f} ms" if milliseconds < _LONG_MS else f"{milliseconds / 1000:.0f} s"
 
 
+# --- lifetime limits -----------------------------------------------------------------------
+
+
+async def _lifetime_limits(found: ClusterStatus, channels: Channels) -> Sequence[LifetimeLimit]:
+    if found.leader:
+        with contextlib.suppress(grpc.aio.AioRpcError):  # an older version, or not an exchange
+            stub = MarketDataStub(channels.get(found.leader.address))
+            return [*(await stub.Totals(TotalsRequest(), timeout=ATTEMPT_S)).lifetime_limits]
+    return []
+
+
+def _limit_lines(limits: Sequence[LifetimeLimit]) -> list[str]:
+    return [
+        f"lifetime limit: {each.used:,} of {each.limit:,} {each.resource} are used (docs/reference/limits.md)"
+        for each in limits
+        if 100 * each.used >= _WARNING_PERCENT * each.limit
+    ]
+
+
 # --- journals ------------------------------------------------------------------------------
 
 
@@ -380,7 +407,7 @@ def accept_loss(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json
     The exit code is 1 if a node refuses, or if another member may still have the missing entries. It is 3 if no node
     responds.
     """
-    found, journals = run(_probe(parse_addresses(addresses), tls))
+    found, journals, _ = run(_probe(parse_addresses(addresses), tls))
     if not any(node.answers for node in found.nodes) or found.strangers:
         return _verdict(found)
     names = {node.address: node.id for node in found.nodes}
