@@ -14,7 +14,7 @@ from matchengine.exchange.money_codec import AssetNaming, MoneyOutcome, pack_ass
 from matchengine.exchange.queries import Position
 from matchengine.exchange.types import ExecType, Listing, OrdStatus, Peg, Phase, Reason, Rule, TimeInForce
 
-NO_POSITION = Position(0, 0, 0, 0, 0, 0, 0, 0)
+NO_POSITION = Position(0, 0, 0, 0, 0, 0, 0, 0, has_base_fees=True)
 
 
 def trade(venue, wanted=40):

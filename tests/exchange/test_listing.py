@@ -54,7 +54,7 @@ def test_a_change_takes_everything_along_in_the_new_sizes(build):
     # A tick of 0.01 becomes one of 0.005, and a lot of 1 becomes one of 0.1.
     assert relist(engine, Listing.CHANGE, price_decimals=3, tick=5, quantity_decimals=1) == (2, Reason.NONE)
     assert engine.position(1, 1) is None
-    assert engine.position(1, 2) == Position(60, 60 * 200, 0, 0, 120, 0, 999 * 20, 90)
+    assert engine.position(1, 2) == Position(60, 60 * 200, 0, 0, 120, 0, 999 * 20, 90, has_base_fees=True)
     assert [engine.rule(2, rule) for rule in (Rule.HIGH_PRICE, Rule.MAX_AMOUNT, Rule.MIN_QUANTITY)] == [240, 40_000, 20]
     assert (engine.rule(2, Rule.PRICE_DIGITS), engine.rule(2, Rule.TAKER_FEE)) == (3, 10_000)
     assert (engine.last_price(2), engine.day_statistics(2)) == (200, DaySummary(200, 200, 200, 60))

@@ -8,7 +8,7 @@ from implementations import every_build
 from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, Venue
 
 from matchengine.exchange.codec import CommandRecord
-from matchengine.exchange.levels import RUNNING_FEES
+from matchengine.exchange.levels import PROFIT_TOTALS, RUNNING_FEES
 from matchengine.exchange.money_codec import AssetNaming
 from matchengine.exchange.types import (
     AttributeFlag,
@@ -159,6 +159,23 @@ def test_an_iceberg_does_not_multiply_a_fee_in_the_received_asset(venue):
     venue.give(SELLER, ACME, 100)
     venue.send(terms(display=1) + new(1, SELL, 100, 120_00, account=SELLER), new(1, BUY, 100, 120_00))
     assert [venue.has(BUYER, ACME), venue.has(FEES, ACME)] == [(99, 0), (1, 0)]
+
+
+@every_build
+def test_a_position_sums_all_its_fees_in_the_base_asset_or_none(build):
+    venue = Venue(build, level=PROFIT_TOTALS - 1)
+    assert not venue.name(AssetNaming(1, ACME, USD, FEES, is_fee_received=True))
+    venue.rules((Rule.TAKER_FEE, 1000), (Rule.POSITIONS, 1))
+    for account in BUYER, OTHER:
+        venue.give(account, USD, 100_00)
+    offer(venue, (9000, 1))
+    venue.send(new(1, BUY, 1000, 1, account=OTHER))
+    venue.engine.raise_level(PROFIT_TOTALS)
+    venue.send(new(2, BUY, 1000, 1, account=OTHER), new(1, BUY, 2000, 1), new(2, BUY, 3000, 1))
+    venue.bust(3)
+    venue.restart()
+    positions = [venue.engine.position(account, 1) for account in (OTHER, BUYER)]
+    assert [(each.has_base_fees, each.base_fees) for each in positions] == [(False, 0), (True, 3)]
 
 
 def test_without_assets_fees_are_exact_and_a_bust_takes_them_back(venue):

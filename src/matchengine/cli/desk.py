@@ -68,6 +68,8 @@ def ranking(
         TableRows([*numbers, Column("name", CellType.TEXT), profit])(found.rows)
     for reason in found.left_out:
         complain(f"left out: {reason}")
+    if found.left_out:
+        complain("the ranking is incomplete")
     return Exit.OK
 
 

@@ -16,30 +16,42 @@ BOUGHT = {"quantity": "2", "bought": "2", "sold": "0", "cash": "-20"}
 
 
 class Nodes:
-    """Each account has bought 2 at 10 in each of these markets."""
+    """Each account has bought 2 at 10 in each of these markets.  The nodes are of 0.8.0."""
 
     account, cluster, pages = 1, ClusterIdentity(), staticmethod(ExchangeReader.pages)
 
     def __init__(self, **markets):
         self.markets, self.readings, self.failure = markets, 0, None
+        self.full_readings = 0
 
     def for_account(self, _account):
         return self
 
-    async def instruments(self):
-        self.readings += 1
+    def listing(self, symbol):
+        terms = self.markets[symbol]
+        return pb.Instrument(
+            instrument=[*self.markets].index(symbol) + 1,
+            symbol=symbol,
+            tick_size="1",
+            lot_size="1",
+            assets={"base": symbol, "quote": "USD", "fee_mode": terms.get("fee_mode")},
+            delisted=terms.get("is_delisted"),
+        )
+
+    async def instruments(self, listed_only=False):
+        self.readings += listed_only
+        self.full_readings += not listed_only
         await asyncio.sleep(0)
         if self.failure:
             raise self.failure
-        spot = [{"symbol": symbol} for symbol in self.markets]
-        return pb.InstrumentsResponse(instruments=spot)
+        found = [each for each in map(self.listing, self.markets) if not (listed_only and each.delisted)]
+        return pb.InstrumentsResponse(instruments=found)
 
     async def instrument_status(self, symbol):
-        terms = self.markets[symbol]
-        assets = {"base": symbol, "quote": "USD", "fee_mode": terms.get("fee_mode")}
-        listing = {"symbol": symbol, "tick_size": "1", "lot_size": "1", "assets": assets}
-        listing["delisted"] = terms.get("is_delisted")
-        return pb.InstrumentStatusResponse(instrument=listing, rules={"positions": True}, last_price=terms.get("last"))
+        listing = self.listing(symbol)
+        assert not listing.delisted, "nodes refuse this"
+        last = self.markets[symbol].get("last")
+        return pb.InstrumentStatusResponse(instrument=listing, rules={"positions": True}, last_price=last)
 
     async def account_status(self):
         old = {symbol: terms.get("was_delisted") for symbol, terms in self.markets.items()}
@@ -66,11 +78,13 @@ async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody(tmp
         E={"last": "99", "fee_mode": pb.FEE_MODE_RECEIVED},
     )
     ranking = await Contest(nodes, [1], "", "USD", tmp_path / "keys").ranking()
-    assert [row.profit for row in ranking.rows] == ["12"]
+    assert [row.profit for row in ranking.rows] == ["2"]
     assert ranking.left_out == [
+        "B: it was delisted, and the nodes are too old to tell its last price",
         "C: it has no last price",
-        "D: it was delisted and listed again",
+        "D: it was delisted, and the nodes are too old to tell its last price",
         "E: its fees in E are no longer in the journal",
+        "earlier prices of A: they are no longer in the journal, so its mark is its last price",
     ]
 
 
@@ -105,3 +119,4 @@ async def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(
         for each in (await asyncio.gather(*(contest.shared_ranking() for _ in range(20)), return_exceptions=True))
     ] == 20 * [failure or "2"]
     assert nodes.readings == readings
+    assert nodes.full_readings == (0 if failure else 1)

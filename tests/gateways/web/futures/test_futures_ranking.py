@@ -28,6 +28,19 @@ def rank(venue, tmp_path):
     return rankings
 
 
+@pytest.fixture
+def older_wallets(monkeypatch):
+    """Wallets look as if they were opened below level 12."""
+    read_wallet = ExchangeReader.wallet
+
+    async def without_unearned(reader):
+        wallet = await read_wallet(reader)
+        wallet.ClearField("unearned")
+        return wallet
+
+    monkeypatch.setattr(ExchangeReader, "wallet", without_unearned)
+
+
 def profits(rankings):
     return [Decimal(row.profit) for ranking in rankings for row in ranking.rows]
 
@@ -57,6 +70,7 @@ def test_a_liquidation_costs_the_margin(venue, bot, rank):
     assert profits(rank([bot.key.account])) == [venue.wallet(bot.name).balance - 10_000] == [-250]
 
 
+@pytest.mark.usefixtures("older_wallets")
 def test_a_transfer_between_the_reads_of_wallet_and_journal_is_no_profit(venue, bot, rank, monkeypatch):
     client = venue.client(bot.name)
     read_wallet = ExchangeReader.wallet
@@ -84,6 +98,14 @@ def test_one_odd_trade_does_not_set_the_value_of_a_contract_whose_mark_is_not_pi
     assert profits(rank([account])) == [-50]
 
 
+def test_a_profit_needs_no_past_reports(venue, bot, rank, monkeypatch):
+    bot.market("BUY")
+    venue.set_mark("BTCUSDT", "50100")
+    monkeypatch.setattr(ExchangeReader, "past_reports", None)
+    assert profits(rank([bot.key.account])) == [7.5]
+
+
+@pytest.mark.usefixtures("older_wallets")
 def test_futures_count_for_nobody_if_the_transfers_of_one_account_are_gone(bot, rank, monkeypatch):
     read_reports = ExchangeReader.past_reports
 

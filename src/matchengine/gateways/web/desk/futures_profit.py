@@ -1,8 +1,9 @@
 """The profit of an account in all contracts together.
 
 Rules of this file.  The profit is the futures wallet with its positions at the mark, minus what the account has not
-earned by trading: its net transfers, and the fees that it has collected.  Those come from the journal, and count
-exactly up to the wallet's sequence, so a transfer between the two reads changes no profit.
+earned by trading: its net transfers, and the fees that it has collected.  The wallet has their sum, unless it was
+opened below the level PROFIT_TOTALS.  Then they come from the journal, and count exactly up to the wallet's sequence,
+so a transfer between the two reads changes no profit.
 """
 
 from __future__ import annotations
@@ -34,6 +35,8 @@ class FuturesProfits:
         unearned, place = self._unearned.get(key, (ZERO, b""))
         wallet = await reader.wallet()
         equity = _equity(wallet, marks)
+        if wallet.unearned:
+            return EXACT.subtract(equity, Decimal(wallet.unearned))
         async with aclosing(reader.pages(reader.past_reports, events=True, since=0, after=place)) as pages:
             async for page in pages:
                 for report in page.reports:

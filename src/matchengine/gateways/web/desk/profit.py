@@ -1,8 +1,9 @@
 """The profit of accounts, and their ranking.
 
 Rules of this file.  A profit is that of a replicated position: its cash, and its quantity at a price.  Only
-fills and busts change a position, so deposits and transfers are no profit.  A position lacks the fees that a buyer has
-paid in the base asset; those come from the journal.  A market counts for all accounts of a ranking, or for none.
+fills and busts change a position, so deposits and transfers are no profit.  A position from below the level
+PROFIT_TOTALS lacks its fees in the base asset; those come from the journal.  A market counts for all accounts of a
+ranking, or for none, also after it is delisted.
 Contracts share a wallet, so they count as one market; see :mod:`.futures_profit`.
 """
 
@@ -10,18 +11,17 @@ from __future__ import annotations
 
 import asyncio
 import time
-from bisect import bisect_left
-from collections.abc import Mapping, Sequence
-from contextlib import aclosing, suppress
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import aclosing
 from decimal import Decimal
-from itertools import accumulate
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError
 from matchengine.gateways.web.desk.futures_profit import FuturesProfits
+from matchengine.gateways.web.desk.marks import DelistedMarkets, Mark, mark_of, number_of
 from matchengine.gateways.web.desk.names import name_of, read_names
 from matchengine.gateways.web.market.markets import Market, decimals, is_spot, market_of
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
@@ -31,12 +31,13 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
 
 _AT_ONCE: Final = 8
-_MARK_TRADES: Final = 100
 #: Stands in the place of a symbol for the futures wallet.
 _CONTRACTS: Final = "all contracts"
 #: Viewers share a ranking for this long, and for this many times as long as it took to compute.
 _SHARED_S: Final = 1.0
 _SHARED_TIMES: Final = 4
+
+_T = TypeVar("_T")
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -82,13 +83,13 @@ class Profits:
         self, reader: ExchangeReader, position: pb.Position, status: pb.InstrumentStatusResponse, price: str
     ) -> Decimal:
         """The profit of a position of the reader's account at a price, in the quote asset; or UnknownProfitError."""
-        if position.delisted != status.instrument.delisted:
-            raise UnknownProfitError("it was delisted and listed again")
         if not price:
             raise UnknownProfitError("it has no last price")
         held = Decimal(position.quantity)
         assets = status.instrument.assets
-        if assets.fee_mode == pb.FEE_MODE_RECEIVED:
+        if position.base_fees:
+            held = EXACT.subtract(held, Decimal(position.base_fees))
+        elif assets.fee_mode == pb.FEE_MODE_RECEIVED:
             try:
                 held = EXACT.subtract(held, (await self._base_fees(reader, assets.base)).get(position.symbol, ZERO))
             except GapError as error:
@@ -115,26 +116,12 @@ def traded(account: pb.AccountResponse) -> list[pb.Position]:
     return [each for each in account.positions if Decimal(each.bought) or Decimal(each.sold)]
 
 
-async def mark_of(reader: ExchangeReader, status: pb.InstrumentStatusResponse) -> str:
-    """The median price of a market's latest trades, weighted by quantity; the last price if no trade is kept.
-
-    Anybody can set the last price with one lot.  The median moves only with half of the volume.
-    """
-    trades: list[pb.Trade] = []
-    if status.last_price:
-        with suppress(GapError, RefusedError):
-            page = await reader.past_trades(status.instrument.symbol, newest=True, limit=_MARK_TRADES)
-            trades = sorted((each for each in page.trades if not each.busted), key=lambda each: Decimal(each.price))
-    volumes = [*accumulate(Decimal(each.quantity) for each in trades)]
-    return trades[bisect_left(volumes, volumes[-1] / 2)].price if trades else status.last_price
-
-
 class _Contracts(msgspec.Struct, frozen=True):
     """The asset of all contracts, and the prices at which their positions count, by symbol."""
 
     asset: str
     decimals: int
-    marks: dict[str, str]
+    marks: dict[str, Mark]
 
 
 async def _read_contracts(reader: ExchangeReader) -> _Contracts:
@@ -143,13 +130,13 @@ async def _read_contracts(reader: ExchangeReader) -> _Contracts:
     for contract in contracts:
         symbol = contract.instrument.symbol
         if contract.is_pinned:
-            marks[symbol] = plain(EXACT.normalize(Decimal(contract.mark_price)))
+            marks[symbol] = Mark(plain(EXACT.normalize(Decimal(contract.mark_price))))
         elif contract.last_price:
             # Without a pin, the exchange's mark is the last price, which anybody can set.
-            marks[symbol] = await mark_of(reader, await reader.instrument_status(symbol))
-    asset = contracts[0].terms.asset
-    listed = await reader.assets()
-    return _Contracts(asset, next(each.decimals for each in listed if each.symbol == asset), marks)
+            marks[symbol] = await mark_of(reader, symbol, contract.last_price)
+    terms = contracts[0].terms
+    # An amount is written with all the decimals of its asset.
+    return _Contracts(terms.asset, decimals(terms.brackets[0].cap), marks)
 
 
 class Contest:
@@ -175,6 +162,7 @@ class Contest:
         self._quote = quote
         self.profits = Profits()
         self._futures_profits = FuturesProfits()
+        self._delisted = DelistedMarkets((), quote)
         self._computing = asyncio.Lock()
         self._shared: Ranking | Exception | None = None
         self._shared_until_s = 0.0
@@ -201,38 +189,72 @@ class Contest:
 
     async def ranking(self) -> Ranking:
         """The ranking now; RefusedError if no market is priced in its asset."""
-        listed = await self._reader.instruments()
-        symbols = dict.fromkeys(each.symbol for each in listed.instruments if is_spot(each))
-        markets = [market_of(await self._reader.instrument_status(symbol), self._quote) for symbol in symbols]
-        contracts = None if all(map(is_spot, listed.instruments)) else await _read_contracts(self._reader)
-        quotes = [market.quote for market in markets]
-        if contracts:
-            quotes.append(contracts.asset)
-        asset = self._asset or next(iter(quotes), self._quote)
-        if markets and asset not in quotes:
-            choices = ", ".join(sorted(set(quotes)))
-            raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {choices}")
-        marks = {market.symbol: mark for market in markets if (mark := await mark_of(self._reader, market.status))}
-        if contracts:
-            marks |= contracts.marks
-        marking = _Marking(self.profits, self._futures_profits, asset, markets, contracts, marks)
-        profits: list[Mapping[str, Decimal]] = []
-        for start in range(0, len(self._accounts), _AT_ONCE):
-            readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
-            profits += await asyncio.gather(*map(marking.profits_of, readers))
+        # The positions come first, so that each of them is in a market that is known afterwards.
+        statuses = await self._for_each_account(lambda reader: reader.account_status())
+        positions = {account: traded(status) for account, status in statuses.items()}
+        marking = await self._read_marking({each.instrument for held in positions.values() for each in held})
+        profits = await self._for_each_account(lambda reader: marking.profits_of(reader, positions[reader.account]))
         reasons = [f"{symbol}: {why}" for symbol, why in sorted(marking.left_out.items())]
         traders: Sequence[pb.TraderGrants] = ()
         try:
             traders = (await self._reader.grants()).traders
         except ForbiddenError:
             reasons.append("names: they need an administrator's certificate")
-        sums = dict(zip(self._accounts, map(marking.sum_of, profits), strict=True))
+        sums = {account: marking.sum_of(each) for account, each in profits.items()}
         rows = _ranked(sums, traders, read_names(self._keys))
-        return Ranking(asset, self._clock.now_ms(), rows, reasons, marks)
+        return Ranking(marking.asset, self._clock.now_ms(), rows, reasons, marking.prices)
+
+    async def _for_each_account(self, read: Callable[[ExchangeReader], Awaitable[_T]]) -> dict[int, _T]:
+        found: list[_T] = []
+        for start in range(0, len(self._accounts), _AT_ONCE):
+            readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
+            found += await asyncio.gather(*map(read, readers))
+        return dict(zip(self._accounts, found, strict=True))
+
+    async def _read_marking(self, numbers: Collection[int]) -> _Marking:
+        """The marks of the listed markets, and of the delisted ones that positions with these ``numbers`` need."""
+        reader = self._reader
+        listed = (await reader.instruments(listed_only=True)).instruments
+        if not self._delisted.is_current(listed, numbers):
+            self._delisted = DelistedMarkets((await reader.instruments()).instruments, self._quote)
+        delisted = self._delisted
+        symbols = [each.symbol for each in listed if is_spot(each)]
+        markets = [market_of(await reader.instrument_status(symbol), self._quote) for symbol in symbols]
+        contracts = None if all(map(is_spot, listed)) else await _read_contracts(reader)
+        asset = self._choose_asset(markets, contracts)
+        ended = [delisted.by_number[number] for number in sorted(numbers) if number in delisted.by_number]
+        relisted = {each.symbol for each in ended if delisted.last_by_symbol[each.symbol] != number_of(each)}
+        quotes = {each.quote for each in markets + ended} | {contracts.asset if contracts else asset}
+        markets += filter(None, (delisted.by_pair.get(frozenset((asset, quote))) for quote in sorted(quotes)))
+        markets += ended
+        marks = {}
+        for market in markets:
+            last_price = market.status.last_price
+            if market.symbol in relisted:
+                # The journal finds trades by their symbol, and would mix those of the two markets.
+                marks[number_of(market)] = Mark(last_price, "it was listed again, so its marks are its last prices")
+            else:
+                marks[number_of(market)] = await mark_of(reader, market.symbol, last_price)
+        return _Marking(self.profits, self._futures_profits, asset, markets, contracts, marks)
+
+    def _choose_asset(self, listed: Sequence[Market], contracts: _Contracts | None) -> str:
+        numbered = [(number_of(market), market.quote) for market in listed]
+        numbered += [(number, quote) for quote, number in self._delisted.first_by_quote.items()]
+        quotes = [quote for _, quote in sorted(numbered)]
+        if contracts:
+            quotes.append(contracts.asset)
+        asset = self._asset or next(iter(quotes), self._quote)
+        if numbered and asset not in quotes:
+            choices = ", ".join(sorted(set(quotes)))
+            raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {choices}")
+        return asset
 
 
 class _Marking:
-    """Profits in ``asset`` at the ``marks`` of one moment.  ``left_out`` has the markets that do not count, and why."""
+    """Profits in ``asset`` at the ``marks`` of one moment.  ``left_out`` says what does not count, and why.
+
+    ``markets`` has the listed ones first, and ``marks`` is by their numbers.
+    """
 
     def __init__(
         self,
@@ -241,52 +263,84 @@ class _Marking:
         asset: str,
         markets: Sequence[Market],
         contracts: _Contracts | None,
-        marks: Mapping[str, str],
+        marks: Mapping[int, Mark],
     ) -> None:
         self._profits = profits
         self._futures_profits = futures_profits
         self._contracts = contracts
         self._marks = marks
-        self._asset = asset
-        self._markets = {market.symbol: market for market in markets}
-        self._rates = _rates(asset, markets, marks)
+        self.asset = asset
+        self._markets = {number_of(market): market for market in markets}
+        self._listed = {market.symbol: market for market in markets if not market.status.instrument.delisted}
+        self._converters = _converters(asset, markets)
+        by_symbol = {self._markets[number].symbol: marks[number] for number in sorted(marks)}
+        if contracts:
+            by_symbol |= contracts.marks
+        self.prices = {symbol: mark.price for symbol, mark in by_symbol.items() if mark.price}
         self._decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
         if contracts and contracts.asset == asset:
             self._decimals = max(self._decimals, contracts.decimals)
         self.left_out = {
             symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
-            for symbol, market in self._markets.items()
-            if not (market.status.rules.positions or market.status.instrument.delisted)
+            for symbol, market in self._listed.items()
+            if not market.status.rules.positions
         }
+        for symbol, mark in contracts.marks.items() if contracts else ():
+            self._note_lack(symbol, mark)
 
-    async def profits_of(self, reader: ExchangeReader) -> Mapping[str, Decimal]:
+    async def profits_of(self, reader: ExchangeReader, positions: Sequence[pb.Position]) -> Mapping[str, Decimal]:
         """The profits of the reader's account, by symbol."""
         found: dict[str, Decimal] = {}
-        for position in traded(await reader.account_status()):
-            # Otherwise it has been listed meanwhile.
-            if (symbol := position.symbol) in self._markets:
-                try:
-                    profit = await self._profits.of(
-                        reader, position, self._markets[symbol].status, self._marks.get(symbol, "")
-                    )
-                    rate = self._rate(self._markets[symbol].quote)
-                    found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, rate))
-                except UnknownProfitError as error:
-                    self.left_out.setdefault(symbol, str(error))
+        for position in positions:
+            symbol = position.symbol
+            # The wallet has the profit in a contract.
+            if self._contracts and symbol in self._contracts.marks and not position.delisted:
+                continue
+            try:
+                found[symbol] = total(found.get(symbol, ZERO), await self._profit_of(reader, position, positions))
+            except UnknownProfitError as error:
+                self.left_out.setdefault(symbol, str(error))
         if self._contracts:
             try:
                 rate = self._rate(self._contracts.asset)
-                found[_CONTRACTS] = EXACT.multiply(await self._futures_profits.of(reader, self._marks), rate)
+                found[_CONTRACTS] = EXACT.multiply(await self._futures_profits.of(reader, self.prices), rate)
             except UnknownProfitError as error:
                 self.left_out[_CONTRACTS] = str(error)
             except (GapError, RefusedError):
                 self.left_out[_CONTRACTS] = "the transfers to futures are not all in the journal"
         return found
 
+    async def _profit_of(self, reader: ExchangeReader, position: pb.Position, held: Sequence[pb.Position]) -> Decimal:
+        market = self._markets.get(position.instrument)
+        # Nodes up to 0.8.0 name only the symbol.
+        if market is None and not position.delisted:
+            market = self._listed.get(position.symbol)
+        if market is None:
+            raise UnknownProfitError("it was delisted, and the nodes are too old to tell its last price")
+        needs_journal = market.status.instrument.assets.fee_mode == pb.FEE_MODE_RECEIVED and not position.base_fees
+        if needs_journal and sum(each.symbol == position.symbol for each in held) > 1:
+            # The journal has the fees of both markets under one symbol.
+            raise UnknownProfitError("it was delisted and listed again")
+        mark = self._marks[number_of(market)]
+        profit = await self._profits.of(reader, position, market.status, mark.price)
+        if Decimal(position.quantity) != Decimal(position.base_fees or 0):
+            self._note_lack(market.symbol, mark)
+        return EXACT.multiply(profit, self._rate(market.quote))
+
     def _rate(self, quote: str) -> Decimal:
-        if quote not in self._rates:
-            raise UnknownProfitError(f"no market has a last price of {quote} against {self._asset}")
-        return self._rates[quote]
+        """What one of an asset is worth in the ranking's asset."""
+        if quote == self.asset:
+            return Decimal(1)
+        if quote not in self._converters:
+            raise UnknownProfitError(f"no market has a last price of {quote} against {self.asset}")
+        market = self._converters[quote]
+        mark = self._marks[number_of(market)]
+        self._note_lack(market.symbol, mark)
+        return Decimal(mark.price) if market.base == quote else EXACT.divide(1, Decimal(mark.price))
+
+    def _note_lack(self, symbol: str, mark: Mark) -> None:
+        if mark.lack:
+            self.left_out[f"earlier prices of {symbol}"] = mark.lack
 
     def sum_of(self, profits: Mapping[str, Decimal]) -> str:
         """The rounded sum, once the profits of all accounts are known."""
@@ -294,16 +348,13 @@ class _Marking:
         return f"{total(ZERO, *counted):z.{self._decimals}f}"
 
 
-def _rates(asset: str, markets: Sequence[Market], marks: Mapping[str, str]) -> dict[str, Decimal]:
-    """What one of each asset is worth in ``asset``, by the first listed market between the two that has traded."""
-    rates = {asset: Decimal(1)}
+def _converters(asset: str, markets: Sequence[Market]) -> dict[str, Market]:
+    """For each other asset, the first market between it and ``asset`` that has traded."""
+    found: dict[str, Market] = {}
     for market in markets:
-        if (price := marks.get(market.symbol)) and not market.status.instrument.delisted:
-            if market.quote == asset:
-                rates.setdefault(market.base, Decimal(price))
-            elif market.base == asset:
-                rates.setdefault(market.quote, EXACT.divide(1, Decimal(price)))
-    return rates
+        if market.status.last_price and asset in (market.base, market.quote):
+            found.setdefault(market.base if market.quote == asset else market.quote, market)
+    return found
 
 
 def _decimals(market: Market) -> int:

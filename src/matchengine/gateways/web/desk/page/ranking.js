@@ -24,7 +24,7 @@ async function read() {
   const prices = Object.entries(marks).map(([symbol, price]) => `${symbol} at ${grouped(price)}`);
   const about = [`Profit${asset ? ` in ${asset}` : ""}`, ...(prices.length > PRICES ? [] : prices), timeOf(time)];
   setText("about", about.join(" · "));
-  setText("left-out", leftOut.map((why) => `Not counted: ${why}.`).join("\n"));
+  setText("left-out", leftOut.map((why) => `Incomplete. Not counted: ${why}.`).join("\n"));
   tell("");
   byId("csv").hidden = false;
 }

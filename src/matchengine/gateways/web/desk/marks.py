@@ -1,0 +1,74 @@
+"""The markets of a ranking, delisted ones included, and the prices at which positions in them count."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection, Sequence
+from decimal import Decimal
+from itertools import accumulate
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import GapError, RefusedError
+from matchengine.gateways.web.market.markets import Market, is_spot, market_of
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.reader import ExchangeReader
+
+_MARK_TRADES: Final = 100
+
+
+class Mark(msgspec.Struct, frozen=True):
+    """A price, which is empty without a trade.  ``lack`` says why it is not the median of all the latest trades."""
+
+    price: str
+    lack: str = ""
+
+
+async def mark_of(reader: ExchangeReader, symbol: str, last_price: str) -> Mark:
+    """The median price of a market's latest trades, weighted by quantity; the last price if no trade is kept.
+
+    Anybody can set the last price with one lot.  The median moves only with half of the volume.
+    """
+    if not last_price:
+        return Mark("")
+    try:
+        page = await reader.past_trades(symbol, newest=True, limit=_MARK_TRADES)
+    except (GapError, RefusedError):
+        return Mark(last_price, "they are no longer in the journal, so its mark is its last price")
+    trades = sorted((each for each in page.trades if not each.busted), key=lambda each: Decimal(each.price))
+    volumes = [*accumulate(Decimal(each.quantity) for each in trades)]
+    price = trades[bisect_left(volumes, volumes[-1] / 2)].price if trades else last_price
+    is_cut = page.complete_since and len(page.trades) < _MARK_TRADES
+    return Mark(price, "they are no longer in the journal, so its mark comes from fewer trades" if is_cut else "")
+
+
+class DelistedMarkets:
+    """The delisted ones among ``instruments``.  They never change, so rankings share them until more are delisted."""
+
+    def __init__(self, instruments: Sequence[pb.Instrument], quote: str) -> None:
+        self._count = len(instruments)
+        self._listed = {each.instrument for each in instruments if not each.delisted}
+        self.by_number: dict[int, Market] = {}
+        #: The last market between two assets that has traded.
+        self.by_pair: dict[frozenset[str], Market] = {}
+        #: The number of the first market that was priced in each asset.
+        self.first_by_quote: dict[str, int] = {}
+        #: The number of the last instrument with each symbol, which may still be listed.
+        self.last_by_symbol = {each.symbol: each.instrument for each in instruments}
+        for each in instruments:
+            if each.delisted and is_spot(each):
+                market = market_of(pb.InstrumentStatusResponse(instrument=each, last_price=each.final_price), quote)
+                self.by_number[each.instrument] = market
+                self.first_by_quote.setdefault(market.quote, each.instrument)
+                if each.final_price:
+                    self.by_pair[frozenset((market.base, market.quote))] = market
+
+    def is_current(self, listed: Sequence[pb.Instrument], traded: Collection[int]) -> bool:
+        """Whether the same instruments are still ``listed``, and it knows all the numbers in ``traded``."""
+        return self._listed == {each.instrument for each in listed} and max(traded, default=0) <= self._count
+
+
+def number_of(market: Market) -> int:
+    """The number of a market's instrument.  A symbol can be listed again, but a number is never reused."""
+    return market.status.instrument.instrument
