@@ -11,7 +11,7 @@ from matchengine.testing import Venue
 from matchengine.venue.client.actions import latest_actions
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.server import account_overview, stream_definitions
+from matchengine.venue.server import account_overview, balances, stream_definitions
 
 
 class Unwalkable(list):
@@ -33,8 +33,8 @@ async def old_venue():
             await client.set_rules(symbol, positions=True)
         for symbol in ("OLD", "LIVE"):
             await client.fund([fundings.deposit(1, "USD", "10"), fundings.deposit(2, symbol, "1")])
-            await client.new_order(symbol, SELL, "1", "1", account=2)
-            await client.new_order(symbol, BUY, "1", "1")
+            await client.new_order(symbol, SELL, "1", "1", cl_ord_id=symbol, account=2)
+            await client.new_order(symbol, BUY, "1", "1", cl_ord_id=symbol)
         for symbol in ("OLD", "DEAD"):
             await client.delist_instrument(symbol)
         yield venue, reader
@@ -76,3 +76,11 @@ async def test_reads_walk_neither_all_instruments_nor_all_assets(monkeypatch):
         }.items():
             async with aiohttp.request("GET", venue.url + path) as response:
                 assert response.status == status, path
+
+
+@pytest.mark.ci
+async def test_an_account_with_more_assets_than_fit_a_page_is_listed_whole(monkeypatch):
+    monkeypatch.setattr(balances, "BALANCES_PER_PAGE", 2)
+    async with old_venue() as (_, reader):
+        found = [(each.account, each.asset) async for each in reader.all_balances()]
+    assert found == [(1, "USD"), (1, "OLD"), (1, "LIVE"), (2, "USD")]

@@ -13,10 +13,11 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Asset
 
-#: Of all accounts.  One account has fewer.
+#: Of all accounts.  An account with more balances gets a page of its own.
 BALANCES_PER_PAGE: Final = 5000
 #: In one response; all would not fit a message.
 _MAX_WITHDRAWALS: Final = 10_000
+_LAST_ACCOUNT: Final = 2**32 - 1
 
 
 def wire_asset(asset: Asset) -> pb.Asset:
@@ -53,6 +54,9 @@ def page_of_balances(engine: MatchingEngine, first_account: int, only: Asset | N
     )
     rows = heapq.nsmallest(BALANCES_PER_PAGE + 1, wanted)
     following = rows[-1][0] if len(rows) > BALANCES_PER_PAGE else None
+    if following is not None and following == rows[0][0]:
+        whole = account_balances(engine, following, 0).balances
+        return pb.BalancesResponse(balances=whole, next_account=following + 1 if following < _LAST_ACCOUNT else None)
     balances = (wire_balance(account, assets[n - 1], *held) for account, n, *held in rows if account != following)
     return pb.BalancesResponse(balances=balances, next_account=following)
 
