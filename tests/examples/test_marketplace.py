@@ -12,7 +12,6 @@ from collections import Counter
 from contextlib import closing
 from decimal import Decimal
 
-import httpx
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 
@@ -22,6 +21,8 @@ from matchengine import BUY, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, free_addresses
 from waiting import TIMEOUT_S
+
+httpx = pytest.importorskip("httpx", reason="httpx is not installed: tests/install.sh clients installs it")
 
 pytestmark = pytest.mark.ci
 

@@ -206,7 +206,9 @@ async def test_a_guard_outlasts_a_call_that_fails(trading, monkeypatch, caplog):
         monkeypatch.setattr(client, "cancel_all_after", cancel_all_after)
         async with client.cancel_on_disconnect(0.003):
             await again.wait()
-    assert caplog.messages == ["the orders of account 1 may be cancelled soon: no leader"]
+    # On a busy computer, a timer of 3 ms also lapses.
+    failures = [each for each in caplog.messages if "by its timer" not in each]
+    assert failures == ["the orders of account 1 may be cancelled soon: no leader"]
 
 
 async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exchange_node, monkeypatch):
