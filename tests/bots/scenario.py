@@ -35,6 +35,16 @@ def leads(address):
         return ClusterStub(channel).Status(StatusRequest(), timeout=TIMEOUT_S, wait_for_ready=True).role == "leader"
 
 
+def age_venue():
+    """Run the venue once with the small journal of ``ageing.toml``, until that is cut."""
+    with start("ageing", [*MATCHENGINE, "up", "ageing.toml", "--json"], stdout=subprocess.PIPE) as up:
+        try:
+            nodes = json.loads(up.stdout.readline())["nodes"]
+            subprocess.run([sys.executable, Path(__file__).parents[1] / "aged_venues.py", *nodes], check=True)
+        finally:
+            up.terminate()
+
+
 class Scenario:
     """A spot market and a bot.  The account is read from the nodes, so the gateway is not its own witness."""
 
@@ -46,6 +56,8 @@ class Scenario:
     def opened(cls, command):
         """Open the market of ``venue.toml`` in the current directory, and start the bot with the shell's command."""
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        if Path("ageing.toml").exists():
+            age_venue()
         up = start("up", [*MATCHENGINE, "up", "venue.toml", "--json"], stdout=subprocess.PIPE)
         ready = json.loads(up.stdout.readline())
         with ExchangeReader(ready["nodes"], account=BOT, timeout_s=TIMEOUT_S) as reader:

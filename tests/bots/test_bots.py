@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 
+from aged_venues import also_aged
 from java_libraries import command_of
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
@@ -26,6 +27,7 @@ SANDBOX = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"
 TIMEOUT_S = 800
 SPOT = (HERE / "venue.toml").read_text()
 FUTURES = (HERE / "futures.toml").read_text()
+AGEING = '[venue]\ndirectory = "venue-data"\njournal_size = 2\nfeed_memory = 1'
 
 
 def require_bot(name):
@@ -36,10 +38,12 @@ def require_bot(name):
     return environment
 
 
-def play(name, directory, venue, script, *arguments):
+def play(name, directory, venue, script, *arguments, is_aged=False):
     """Run a scenario at the market of the text ``venue``, in the environment of a program."""
     environment = require_bot(name)
     (directory / "venue.toml").write_text(venue)
+    if is_aged:
+        (directory / "ageing.toml").write_text(venue.replace("[venue]", AGEING))
     variables = {
         "PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}",
         "PYTHONPATH": os.pathsep.join(map(str, (directory, HERE))),
@@ -82,18 +86,19 @@ def test_freqtrade(tmp_path):
     assert [values for _, *values in downloaded[:10]] == candles[:10]
 
 
-def play_freqtrades_futures(directory, venue, scenario):
+def play_freqtrades_futures(directory, venue, scenario, is_aged=False):
     configuration, _, _, futures, trade, errors = run_by(__file__, "docs/guides/freqtrade.md")
     (directory / "config.json").write_text(configuration.text)
     (directory / "futures.json").write_text(futures.text)
     (directory / "configured.py").write_text(errors.text)
     (directory / "user_data").mkdir()
     trade = trade.changed({"MyStrategy": f"FuturesTrips --strategy-path {HERE}"})
-    play("freqtrade", directory, venue, "futures_trips.py", scenario, trade.text)
+    play("freqtrade", directory, venue, "futures_trips.py", scenario, trade.text, is_aged=is_aged)
 
 
-def test_freqtrade_is_liquidated_and_stopped(tmp_path):
-    play_freqtrades_futures(tmp_path, FUTURES, "liquidation-and-stop")
+@also_aged
+def test_freqtrade_is_liquidated_and_stopped(tmp_path, is_aged):
+    play_freqtrades_futures(tmp_path, FUTURES, "liquidation-and-stop", is_aged)
 
 
 def test_freqtrade_books_funding(tmp_path):
@@ -117,10 +122,11 @@ def test_a_page_names_the_tested_version(name):
 
 
 @pytest.mark.nightly
-def test_nautilus(tmp_path):
+@also_aged
+def test_nautilus(tmp_path, is_aged):
     configuration, _ = run_by(__file__, "docs/guides/nautilus.md")
     (tmp_path / "configured.py").write_text(configuration.text)
-    play("nautilus", tmp_path, SPOT, "round_trips.py", "python -m nautilus_bot")
+    play("nautilus", tmp_path, SPOT, "round_trips.py", "python -m nautilus_bot", is_aged=is_aged)
 
 
 @pytest.mark.nightly

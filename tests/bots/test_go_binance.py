@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from aged_venues import aged_venue, also_aged
 from matchengine.testing import Venue
 
 pytestmark = pytest.mark.ci
@@ -11,9 +12,11 @@ pytestmark = pytest.mark.ci
 TIMEOUT_S = 60
 
 
-def test_go_binance_places_orders_and_follows_its_stream(go_programs):
+@also_aged
+def test_go_binance_places_orders_and_follows_its_stream(go_programs, tmp_path, is_aged):
     program = go_programs["gobinance"] / "gobinance"
-    with Venue('extends = "binance_futures"') as venue:
+    file = 'extends = "binance_futures"'
+    with aged_venue(tmp_path, file) if is_aged else Venue(file) as venue:
         venue.move_price("BTCUSDT", "60000")
         key = venue.keys["alice"]
         with subprocess.Popen([program, venue.url, key.key, key.secret], stdout=subprocess.PIPE, text=True) as bot:

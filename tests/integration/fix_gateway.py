@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager, contextmanager
 
 from running_nodes import started
 
+from aged_venues import SMALL_JOURNAL_OPTIONS, age_cluster
 from fix_client import FixClient
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
@@ -66,11 +67,13 @@ def fix_gateways(cluster, directory, count=1):
 
 
 @asynccontextmanager
-async def fix_venue(directory, nodes, gateways=1):
+async def fix_venue(directory, nodes, gateways=1, is_aged=False):
     """A cluster that lists ACME, and its gateways."""
-    async with started(LocalCluster(nodes, directory)) as cluster:
+    async with started(LocalCluster(nodes, directory, options=SMALL_JOURNAL_OPTIONS if is_aged else ())) as cluster:
         async with ExchangeClient(cluster.addresses) as client:
             await client.add_instrument("ACME", "0.01", "1")
+        if is_aged:
+            await age_cluster(cluster)
         with fix_gateways(cluster, directory, gateways) as running:
             yield cluster, *running
 

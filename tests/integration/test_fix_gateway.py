@@ -12,6 +12,7 @@ from running_nodes import started
 from tests.docs.page_blocks import run_by
 from tests.integration.conftest import run_process
 
+from aged_venues import also_aged
 from matchengine.cluster.local import LocalCluster
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -29,8 +30,9 @@ def text(message):
     return " ".join([message.type, *(f"{tag}={message.get(tag)}" for tag in shown[message.type] if message.get(tag))])
 
 
-async def test_what_fix_can_say_the_exchange_does(tmp_path):
-    async with fix_venue(tmp_path, 1) as (_, gateway):
+@also_aged
+async def test_what_fix_can_say_the_exchange_does(tmp_path, is_aged):
+    async with fix_venue(tmp_path, 1, is_aged=is_aged) as (_, gateway):
         alice, bob = await gateway.client("ALICE"), await gateway.client("BOB")
         await asyncio.to_thread(trade, alice, bob)
         await asyncio.to_thread(use_every_kind_of_order, alice)

@@ -12,6 +12,7 @@ import pytest
 from fix_gateway import fix_venue, history_of
 from tests.docs.page_blocks import run_by
 
+from aged_venues import also_aged
 from go_programs import module_directory
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, to_42
@@ -48,8 +49,9 @@ def program(request):
     return [str(directory / "quickfixgo")], module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
 
 
-async def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
-    async with fix_venue(tmp_path, 3, gateways=2) as (cluster, first, second):
+@also_aged
+async def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program, is_aged):
+    async with fix_venue(tmp_path, 3, gateways=2, is_aged=is_aged) as (cluster, first, second):
         async with ExchangeClient(cluster.addresses, account=2) as client:
             await client.new_order("ACME", SELL, str(2 * ORDERS), "99.95", cl_ord_id="offer")
         trader = await start_trader(tmp_path, program, first.address, second.address)

@@ -13,6 +13,7 @@ from pathlib import Path
 from msgspec.structs import replace
 from websockets.asyncio.client import connect
 
+from aged_venues import SMALL_JOURNAL_OPTIONS, age_cluster
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import MatchEngineError
@@ -165,9 +166,9 @@ class RunningGateway(WebCaller):
 
 
 @contextlib.asynccontextmanager
-async def running_market(directory, nodes=3, options=()):
+async def running_market(directory, nodes=3, options=(), is_aged=False):
     """Processes that can be killed: some nodes with two instruments, and a gateway."""
-    cluster = LocalCluster(nodes, directory)
+    cluster = LocalCluster(nodes, directory, options=SMALL_JOURNAL_OPTIONS if is_aged else ())
     gateway = RunningGateway(directory, cluster.addresses, options)
     gateway.start()
     try:
@@ -176,6 +177,10 @@ async def running_market(directory, nodes=3, options=()):
             for instrument in INSTRUMENTS:
                 await client.add_instrument(*instrument)
                 await client.set_rules(instrument[0], positions=True)
+        if is_aged:
+            await age_cluster(cluster)
+            gateway.kill()
+            gateway.start()
         await cluster.until("the gateway answers", gateway.answers)
         yield cluster, gateway
     finally:

@@ -8,6 +8,7 @@ import pytest
 from running_gateway import ENVIRONMENT, kill_leader, list_funded_market, running_market
 from tests.docs.page_blocks import run_by
 
+from aged_venues import also_aged
 from loopback_programs import run_on_loopback
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import ExchangeClient
@@ -47,9 +48,10 @@ def test_the_first_order_of_the_guide_prints_its_fill(block):
 
 
 @pytest.mark.ci
-async def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
+@also_aged
+async def test_ccxt_and_python_binance_trade_for_a_day(tmp_path, is_aged):
     require_packages("ccxt", "binance")
-    async with running_market(tmp_path) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
+    async with running_market(tmp_path, is_aged=is_aged) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         async with ExchangeClient(cluster.addresses, account=10) as seller:
             await list_funded_market(seller)
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from running_gateway import kill_leader, running_market
 
+from aged_venues import SMALL_JOURNAL, aged_venue, also_aged
 from loopback_programs import run_on_loopback
 from matchengine import BUY, SELL
 from matchengine.testing import redirect_ccxt
@@ -19,6 +20,7 @@ pytestmark = pytest.mark.ci
 SYMBOL = "BTC/USDT:USDT"
 TRADER, MAKER, FUND = 7, 10, 11
 TIMEOUT_S = 240
+FILE = 'extends = "binance_futures"'
 
 
 async def list_quoted_contract(addresses):
@@ -35,9 +37,10 @@ async def list_quoted_contract(addresses):
         await trader.futures_transfer("1000")
 
 
-async def test_ccxt_opens_a_position_and_closes_it_under_the_next_leader(tmp_path):
+@also_aged
+async def test_ccxt_opens_a_position_and_closes_it_under_the_next_leader(tmp_path, is_aged):
     require_packages("ccxt")
-    async with running_market(tmp_path) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
+    async with running_market(tmp_path, is_aged=is_aged) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         await list_quoted_contract(cluster.addresses)
         key = gateway.key(TRADER)
         settings = {"apiKey": key.key, "secret": key.secret, "timeout": TIMEOUT_S * 1000, "enableRateLimit": False}
@@ -63,6 +66,16 @@ async def test_ccxt_opens_a_position_and_closes_it_under_the_next_leader(tmp_pat
         assert "Traceback" not in (tmp_path / "web.log").read_text()
 
 
+def run_client(program, directory, is_aged):
+    text = (Path(__file__).parent / "futures_clients" / program).read_text()
+    if is_aged:
+        aged_venue(directory, FILE, before=lambda venue: venue.move_price("BTCUSDT", "60000"))
+        head, tail = text.split(repr(FILE))
+        text = f"{head}{FILE!r}, {SMALL_JOURNAL!r}, directory={str(directory)!r}{tail}"
+    return run_on_loopback(text)
+
+
+@also_aged
 @pytest.mark.parametrize(
     ("package", "program"),
     [
@@ -72,15 +85,16 @@ async def test_ccxt_opens_a_position_and_closes_it_under_the_next_leader(tmp_pat
     ],
     ids=["ccxt.pro", "python-binance", "sdk"],
 )
-def test_a_client_is_stopped_out_and_sees_it_in_its_streams(package, program):
+def test_a_client_is_stopped_out_and_sees_it_in_its_streams(package, program, tmp_path, is_aged):
     require_packages(package)
-    done = run_on_loopback((Path(__file__).parent / "futures_clients" / program).read_text())
+    done = run_client(program, tmp_path, is_aged)
     assert done.stdout.split() == ["60000.1", "59000.0"], done.stderr
     assert done.returncode == 0, done.stderr
 
 
-def test_a_client_reads_the_prices_of_a_contract_in_spot():
+@also_aged
+def test_a_client_reads_the_prices_of_a_contract_in_spot(tmp_path, is_aged):
     require_packages("binance")
-    done = run_on_loopback((Path(__file__).parent / "futures_clients" / "reading_spot.py").read_text())
+    done = run_client("reading_spot.py", tmp_path, is_aged)
     assert done.stdout.split() == ["60000.0"] * 3, done.stderr
     assert done.returncode == 0, done.stderr

@@ -195,12 +195,17 @@ async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
 
 @pytest.mark.ci
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("extent", ["the first trade", *nightly(["all steps"])])
-async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path, extent):
+@pytest.mark.parametrize(
+    ("extent", "age"), [("the first trade", "young"), *nightly([("all steps", "young"), ("all steps", "aged")])]
+)
+async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path, extent, age):
     require_packages("playwright")
     path = chromium()
     async with (
-        running_market(tmp_path, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
+        running_market(tmp_path, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"], age == "aged") as (
+            cluster,
+            gateway,
+        ),
         ExchangeClient(cluster.addresses, account=8) as seller,
         await asyncio.start_server((relay := Relay(gateway)).serve, "127.0.0.1", 0) as server,
         open_browser(path) as (open_tab, errors),

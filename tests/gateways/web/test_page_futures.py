@@ -1,11 +1,13 @@
 """A contract on the page, in a real browser.  Each step begins with what those before it have left."""
 
+import asyncio
 import re
 from decimal import Decimal
 
 import pytest
 from page_browser import HAS_COLOUR, chromium, click, flaws_at_both_widths, has, log_in, open_browser, send
 
+from aged_venues import aged_venue
 from matchengine.testing import Venue
 from missing import require_packages
 from tiers import nightly
@@ -42,7 +44,7 @@ async def watch(page):
     await has(page, "#bids", "59,999.9")
 
 
-async def open_protect_and_close(page, venue):
+async def open_protect_and_close(page, venue, age):
     await send(page, "Transfer", "Transfer", amount="500")
     await has(page, "#wallet-balance", "10,500.00 USDT")
     await page.locator("#balances", has_text="99,500.00").wait_for(state="attached", timeout=20_000)
@@ -73,7 +75,11 @@ async def open_protect_and_close(page, venue):
     await has(page, "#contract-positions", "No position")
     await page.locator("#waiting-stops").wait_for(state="hidden")
     assert venue.positions("alice") == []
-    await has(page, "#wallet-parts", re.compile(r"Transfers\+10,500.00\s*Realized profit-0.02\s*Fees-6.00"))
+    transfers = "10,500.00"
+    if age == "aged":
+        transfers = "500.00"
+        await has(page, "#wallet-notKept", "+10,000.00")
+    await has(page, "#wallet-parts", re.compile(rf"Transfers\+{transfers}\s*Realized profit-0.02\s*Fees-6.00"))
 
 
 async def manage_orders_of_a_short(page, venue):
@@ -118,17 +124,25 @@ async def be_liquidated(page, venue):
 
 @pytest.mark.ci
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("rules", ["as_binance", *nightly(["strict", "plain"])])
-async def test_a_trader_protects_and_closes_a_position_and_is_liquidated_in_another(rules):
+@pytest.mark.parametrize(
+    ("rules", "age"),
+    [
+        ("as_binance", "young"),
+        *nightly([("strict", "young"), ("plain", "young"), ("as_binance", "aged"), ("plain", "aged")]),
+    ],
+)
+async def test_a_trader_protects_and_closes_a_position_and_is_liquidated_in_another(rules, age, tmp_path):
     require_packages("playwright")
     path = chromium()
-    async with Venue('extends = "binance_futures"', RULES[rules]) as venue, open_browser(path) as (open_tab, errors):
+    texts = ('extends = "binance_futures"', RULES[rules])
+    venue = await asyncio.to_thread(aged_venue, tmp_path, *texts) if age == "aged" else Venue(*texts)
+    async with venue, open_browser(path) as (open_tab, errors):
         venue.move_price("BTCUSDT", "60000")
         venue.move_price("ETHUSDT", "3000")
         page = await open_tab(venue.url)
         await watch(page)
         await log_in(page, venue.keys["alice"].key, venue.keys["alice"].secret)
-        await open_protect_and_close(page, venue)
+        await open_protect_and_close(page, venue, age)
         await manage_orders_of_a_short(page, venue)
         await be_liquidated(page, venue)
         assert errors == []
