@@ -267,7 +267,7 @@ def standing(*, silent=False):
 def shown(monkeypatch, found, *arguments, journals=None):
     async def looked(addresses, _tls):
         assert addresses == ("a:1", "b:1")
-        return found, journals or {}
+        return found, journals or {}, []
 
     monkeypatch.setattr(cluster, "_probe", looked)
     return main(["cluster", "status", "--target", "multi:///a:1,b:1", *arguments])
