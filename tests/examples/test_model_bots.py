@@ -120,7 +120,7 @@ def poll(venue, exchange, inject):
 
 
 BOTS = (market_entry, stale_entry, round_trip, one_purchase, known_purchase, tiny_fill, poll)
-#: Between them, these take every branch of retries.py.
+#: Between them, these take every branch of retries.py that a young venue needs.
 IN_CI = {
     (market_entry, "unknown-order-503"),
     (market_entry, "rate-limit"),

@@ -261,3 +261,14 @@ def test_a_chart_does_not_outlive_the_retention(market, monkeypatch):
     for module in (charts, market_history):
         monkeypatch.setattr(module, "SHARED_S", -1)
     assert len(market.minutes()) == 1
+
+
+async def test_as_binance_a_stream_can_close_the_candle_in_which_the_journal_begins():
+    market = KeptTrades()
+    for second, price in ((10, "1"), (40, "2"), (50, "3"), (70, "4")):
+        market.trade(START_MS + second * 1000, price)
+    market.complete_since = (START_MS + 30_000) * 10**6
+    history = MarketHistory(market, as_binance=True)
+    found = await history.kept_candles(await history.last_trade("ACME"), "1m", START_MS - HOUR, START_MS + MINUTE, 9)
+    rows = [(each.time // 10**6 - START_MS, each.open, each.close) for each in found]
+    assert rows == [(0, "2", "3"), (MINUTE, "4", "4")]
