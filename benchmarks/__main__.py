@@ -28,6 +28,7 @@ from benchmarks import (
     history,
     journal,
     latency,
+    markets,
     order_books,
     readers,
     recovery,
@@ -55,6 +56,7 @@ GROUPS = {
         "batches": batches.cluster,
         "failover": recovery.failover,
         "book": recovery.large_book,
+        "markets": markets.new_and_old,
         "backtest": backtest.wakes,
         "futures": futures.beside_spot,
     },
@@ -84,7 +86,7 @@ _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
 #: These parts play candles or orders of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest")
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets")
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -208,7 +210,9 @@ def main(arguments: list[str]) -> None:
         plan = counts.counted_plan(options.beside)
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
-        plan = Plan(generated_flow(10_000), options.beside, positions=100, **sizes)
+        plan = Plan(
+            generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
+        )
     else:
         plan = Plan(full_flow(ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")), options.beside)
     setup = {"machine": _machine(), "flow": plan.flow.name, "--beside": plan.beside and plan.beside.name}

@@ -53,6 +53,7 @@ class Bot:
 
     def __init__(self, gateway: Gateway, account: int, requests: Requests, open_order: int) -> None:
         self._gateway = gateway
+        self.gateway_pid = gateway.process.pid
         self._key, self._secret = _key_of(account)["key"], _key_of(account)["secret"]
         self._requests = requests
         self._open_order = open_order
@@ -96,6 +97,16 @@ class Bot:
 
     async def account(self, _number: int) -> None:
         await self._signed("GET", "account", "")
+
+    async def exchange_info(self, _number: int) -> None:
+        await self._requests.send("GET", f"{self._API}/exchangeInfo", self._key)
+
+    async def page(self, number: int) -> None:
+        """The four requests that a trader's page repeats."""
+        await self._requests.send("GET", "/markets", self._key)
+        await self._signed("GET", "/positions", "")
+        await self._signed("GET", "account", "omitZeroBalances=true")
+        await self.open_orders(number)
 
     async def follow(self) -> tuple[Stream, Stream]:
         """The stream of its account, which counts accepted orders, and one with the book and the trades."""

@@ -52,6 +52,8 @@ class Plan:
     kept_reports: int = 20_000_000
     store_keys: int = 100_000
     positions: int = 10_000
+    listed_markets: int = 10_000
+    delisted_markets: int = 40_000
     #: The current round, from 1.
     round: int = 1
 
@@ -121,15 +123,16 @@ async def running_cluster(
     backend: ClusterEngine = ClusterEngine.MATCHENGINE,
     *,
     order_entry: bool = False,
+    voters: int = 3,
     nonvoters: int = 0,
     release: Release = THIS,
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
-    """Three new voters with one instrument, and a client of theirs; everything is gone afterwards.
+    """New voters with one instrument, and a client of theirs; everything is gone afterwards.
 
     The nodes of another ``release`` take only ``order_entry`` of the other options, and ``nonvoters`` only the backend.
     """
     with quiet_directory() as directory:
-        cluster = LocalCluster(3, directory, backend, order_entry=order_entry)
+        cluster = LocalCluster(voters, directory, backend, order_entry=order_entry)
         if release is not THIS:
             cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:

@@ -6,8 +6,10 @@ import time
 
 from benchmarks import flow
 from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, batch_client, can_run, running_cluster, submit_all
+from benchmarks.pages import Figures
 from benchmarks.single_orders import order
 from matchengine.cluster.local import LocalCluster
+from matchengine.cluster.processes import NodeProcess
 from matchengine.venue.client.exchange import ExchangeClient
 
 
@@ -48,18 +50,26 @@ async def large_book(plan: Plan) -> Rows:
             await submit_all(client, batches)
         leader = await cluster.leader()
         follower = next(node for node in cluster.nodes if node is not leader)
-        await cluster.caught_up(follower)
-        began = time.perf_counter()
-        await cluster.admin.snapshot(follower.address)
-        snapshot_s = time.perf_counter() - began
-        memory = max(status.resident_bytes for status in await cluster.statuses() if status)
-        follower.kill()
-        began = time.perf_counter()
-        follower.start()
-        await cluster.caught_up(follower)
-        figures = {
-            "MiB of a node": memory / 2**20,
-            "snapshot, s": snapshot_s,
-            "restart, s": time.perf_counter() - began,
-        }
+        figures = await snapshot_and_restart(cluster, follower)
     yield f"{plan.resting_orders:,} orders in {len(flow.BOOK_INSTRUMENTS):,} instruments", figures
+
+
+async def snapshot_and_restart(cluster: LocalCluster, node: NodeProcess) -> Figures:
+    """The memory of the largest node, and how long ``node`` takes for a snapshot and to start from it."""
+    await cluster.caught_up(node)
+    began = time.perf_counter()
+    await cluster.admin.snapshot(node.address)
+    snapshot_s = time.perf_counter() - began
+    memory = max(status.resident_bytes for status in await cluster.statuses() if status)
+    node.kill()
+    snapshots = node.log.parent / node.id / "snapshots"
+    snapshot_bytes = max(file.stat().st_size for file in snapshots.iterdir())
+    began = time.perf_counter()
+    node.start()
+    await cluster.caught_up(node)
+    return {
+        "MiB of a node": memory / 2**20,
+        "snapshot, MiB": snapshot_bytes / 2**20,
+        "snapshot, s": snapshot_s,
+        "restart, s": time.perf_counter() - began,
+    }
