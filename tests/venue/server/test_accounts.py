@@ -23,7 +23,7 @@ async def test_fills_are_booked_with_their_fees(trading, exchange_node):
         (position,) = (await reader.account_status()).positions
         assert position == pb.Position(
             symbol="ACME", quantity="3.0", bought="3.0", bought_amount="6.000", sold="0.0", sold_amount="0.000",
-            fees="0.015", limits=pb.AccountLimits(), cash="-6.015", bought_avg_px="2.0000",
+            fees="0.015", limits=pb.AccountLimits(), cash="-6.015", bought_avg_px="2.0000", instrument=1,
         )  # fmt: skip
         status = await reader.instrument_status("ACME")
         assert (status.open, status.high, status.low, status.volume) == ("2.00", "2.00", "2.00", "3.0")
