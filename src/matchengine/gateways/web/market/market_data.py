@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from typing import Final, Protocol
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed, BinanceBookFeed, BinanceTradeFeed
 from matchengine.gateways.web.market.charts import Charts
@@ -132,8 +131,6 @@ class MarketData:
             await self.symbols()
 
     async def _has_market(self, symbol: str, *, listed_only: bool) -> bool:
-        if len(symbol) > MAX_SYMBOL_BYTES:
-            return False
         found = await self.server.reader.instruments(symbol=symbol, listed_only=listed_only)
         return any(map(self.is_own, found.instruments))
 
