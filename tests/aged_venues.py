@@ -8,6 +8,8 @@ import pytest
 
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, GapError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, Side, TimeInForce, pack_batch
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.testing import Venue
 
 SMALL_JOURNAL = "venue.journal_size = 2\nvenue.feed_memory = 1"
@@ -58,14 +60,25 @@ async def _fill_journal(client, reader):
     raise AssertionError(f"the journal has dropped nothing after {MAX_BATCHES} batches")
 
 
+async def age_nodes(addresses):
+    """Also take snapshots, or a restart would bring the dropped entries back from the log."""
+    await age(addresses)
+    channels = Channels("")
+    try:
+        for address in addresses:
+            await Admin(channels).snapshot(address)
+    finally:
+        await channels.close()
+
+
 async def age_cluster(cluster):
     """Age a cluster with :data:`SMALL_JOURNAL_OPTIONS`, and restart its nodes from snapshots."""
-    await age(cluster.addresses)
-    for node in cluster.nodes:
-        await cluster.admin.snapshot(node.address)
+    await age_nodes(cluster.addresses)
     for node in cluster.nodes:
         node.kill()
     await cluster.start()
+    async with ExchangeReader(cluster.addresses, timeout_s=120) as reader:
+        assert (await reader.order(cl_ord_id="long-ago")).known_since > 1, "the restart has brought old orders back"
 
 
 def aged_venue(directory, *texts, before=lambda _venue: None):
@@ -79,4 +92,4 @@ def aged_venue(directory, *texts, before=lambda _venue: None):
 
 
 if __name__ == "__main__":
-    asyncio.run(age(sys.argv[1:]))
+    asyncio.run(age_nodes(sys.argv[1:]))

@@ -29,7 +29,8 @@ def round_trips(scenario):
     scenario.check_profit()
 
     assert not scenario.reader.open_orders()
-    assert all(Decimal(fill.fee) > 0 for fill in scenario.reader.executions().reports if fill.trade_id)
+    fills = scenario.reader.past_reports(symbol=scenario.symbol, executions=True).reports
+    assert min(Decimal(fill.fee) for fill in fills) > 0
 
 
 if __name__ == "__main__":

@@ -56,11 +56,14 @@ class Scenario:
     def opened(cls, command):
         """Open the market of ``venue.toml`` in the current directory, and start the bot with the shell's command."""
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        if Path("ageing.toml").exists():
+        is_aged = Path("ageing.toml").exists()
+        if is_aged:
             age_venue()
         up = start("up", [*MATCHENGINE, "up", "venue.toml", "--json"], stdout=subprocess.PIPE)
         ready = json.loads(up.stdout.readline())
         with ExchangeReader(ready["nodes"], account=BOT, timeout_s=TIMEOUT_S) as reader:
+            if is_aged:
+                assert reader.order(cl_ord_id="long-ago").known_since > 1, "the restart has brought old orders back"
             yield cls(ready, reader, start("bot", ["sh", "-ec", command]))
 
     def __init__(self, ready, reader, bot):
