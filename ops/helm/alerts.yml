@@ -126,6 +126,14 @@ groups:
           summary: "{{ $labels.instance }} cannot take a snapshot, so its log grows on disk and in memory"
           action: "`matchengine cluster status` names the field. Correct the program before memory runs out (docs/guides/library-cluster.md)."
 
+      - alert: MatchengineLeaderJobFailed
+        expr: matchengine_leader_jobs_failed > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} leads, but an exception has ended its job"
+          action: The node's log has the exception. Transfer leadership to start the job again, and pass restart=True to on_leadership.
+
       - alert: MatchengineFailures
         expr: sum by (job, instance, error) (rate(matchengine_proposals_failed_total[5m])) > 5
         for: 15m

@@ -281,7 +281,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         """Return this node's current role, term, members and log positions."""
         return await self._raft.status()
 
-    def on_leadership(self, callback: Callable[[bool], object]) -> None:
+    def on_leadership(self, callback: Callable[[bool], object], *, restart: bool = False) -> None:
         """Register ``callback(leading)`` to be called whenever this node gains or loses leadership.
 
         A new leader has not applied its whole log yet.  After ``await`` of :meth:`read_index`, :meth:`query` or
@@ -291,8 +291,12 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         A plain callback must not block, and its exception stops the node.  An ``async`` callback runs as a task, and
         its exception is logged.  The task is cancelled when the node stops, and with ``leading=True`` also when the
         node loses that leadership.
+
+        With ``restart``, an ``async`` callback that raises while the node leads is called again, after a pause that
+        doubles from 0.1 s to 10 s.  One that returns is done.  Without ``restart``, no node runs the job until the next
+        election, which the metric ``matchengine_leader_jobs_failed`` shows.
         """
-        self._raft.on_leadership(callback)
+        self._raft.on_leadership(callback, restart=restart)
 
     @property
     def is_leader(self) -> bool:

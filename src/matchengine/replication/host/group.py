@@ -86,8 +86,8 @@ class Group:
         self._copied = asyncio.Event()
         self._copied.set()
         self._read_floor = read_floor or (lambda: 0)
-        self._callbacks = LeadershipCallbacks(config.id)
-        self._callbacks.add(self.clock.leadership_changed)
+        self.callbacks = LeadershipCallbacks(config.id)
+        self.callbacks.add(self.clock.leadership_changed)
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
         #: Set by what makes this node a member, until it has its suffrage.
@@ -100,7 +100,7 @@ class Group:
         await asyncio.to_thread(require_unmarked, self.config)
         await self.backend.open()
         self.has_opened = True
-        self._callbacks.open()
+        self.callbacks.open()
 
     def tasks(self) -> Iterator[Coroutine[Any, Any, None]]:
         """What has to run beside the open group, until it is cancelled."""
@@ -126,7 +126,7 @@ class Group:
 
     async def close(self) -> None:
         """Close the channels to peers, and the data directory."""
-        self._callbacks.close()
+        self.callbacks.close()
         try:
             await self._reader.close()
             await self.clock.close()
@@ -167,7 +167,7 @@ class Group:
             self._leading = leading
             if leading:
                 self.feature_levels.begin()  # before any callback: it is the first command
-            self._callbacks.call(leading)
+            self.callbacks.call(leading)
 
     # --- proposals and members -------------------------------------------------------------
 
@@ -322,9 +322,9 @@ class Group:
         """Return this node's current status."""
         return await self._ask(self.backend.status)
 
-    def on_leadership(self, callback: Callable[[bool], object]) -> None:
+    def on_leadership(self, callback: Callable[[bool], object], *, restart: bool = False) -> None:
         """Register ``callback(leading)`` for changes of leadership; see :meth:`matchengine.Node.on_leadership`."""
-        self._callbacks.add(callback)
+        self.callbacks.add(callback, restart=restart)
 
     @property
     def is_leader(self) -> bool:

@@ -5,13 +5,28 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import time
 from collections.abc import Callable, Coroutine
 from contextvars import Context, copy_context
-from typing import Any
+from typing import Any, Final, NamedTuple, TypeAlias
 
-from matchengine.errors import NotLeaderError, StoppedError
+from matchengine.errors import BusyError, NotLeaderError, StoppedError
 
 logger = logging.getLogger(__name__)
+
+#: Before a failed job starts again.  The pause doubles with each failure in a row.
+_FIRST_PAUSE_S: Final = 0.1
+_MAX_PAUSE_S: Final = 10.0
+_NOT_LEADING: Final = (NotLeaderError, StoppedError)
+
+_Work: TypeAlias = Coroutine[Any, Any, object]
+
+
+class _Callback(NamedTuple):
+    function: Callable[[bool], object]
+    #: The context in which it was added.  A change may be noticed in the context of some client's call.
+    context: Context
+    must_restart: bool
 
 
 class LeadershipCallbacks:
@@ -19,16 +34,20 @@ class LeadershipCallbacks:
 
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
-        #: Each with the context in which it was added.  A change may be noticed in the context of some client's call.
-        self._callbacks: list[tuple[Callable[[bool], object], Context]] = []
+        self._callbacks: list[_Callback] = []
         #: The tasks that run, and whether each has begun with a leadership.
         self._tasks: dict[asyncio.Task[None], bool] = {}
         self._is_open = asyncio.Event()
+        #: How often leadership has changed.
+        self._changes = 0
+        #: The jobs of the present leadership that an exception has ended for good.
+        self.failed_jobs = 0
+        self.job_restarts = 0
 
-    def add(self, callback: Callable[[bool], object]) -> None:
+    def add(self, callback: Callable[[bool], object], *, restart: bool = False) -> None:
         """Call ``callback(leading)`` at every later change; TypeError if it cannot take that argument."""
         _require_one_argument(callback)
-        self._callbacks.append((callback, copy_context()))
+        self._callbacks.append(_Callback(callback, copy_context(), restart))
 
     def open(self) -> None:
         """The node can be used, so tasks may begin.  A lone voter may lead before that."""
@@ -36,35 +55,94 @@ class LeadershipCallbacks:
 
     def call(self, leading: bool) -> None:
         """Leadership has changed."""
+        self._changes += 1
+        self.failed_jobs = 0
         for task, is_leaders_job in self._tasks.items():
             if is_leaders_job:
                 task.cancel()
-        for callback, context in self._callbacks:
-            work = callback(leading)
+        for callback in self._callbacks:
+            work = callback.function(leading)
             if inspect.iscoroutine(work):
-                self._begin(work, context, is_leaders_job=leading)
+                self._begin(work, callback, is_leaders_job=leading)
 
     def close(self) -> None:
         """Cancel the tasks that still run."""
         for task in self._tasks:
             task.cancel()
 
-    def _begin(self, work: Coroutine[Any, Any, object], context: Context, *, is_leaders_job: bool) -> None:
-        task = asyncio.create_task(self._run(work), context=context.copy())
+    def _begin(self, work: _Work, callback: _Callback, *, is_leaders_job: bool) -> None:
+        running = self._run_job(work, callback) if is_leaders_job else self._run(work)
+        task = asyncio.create_task(running, context=callback.context.copy())
         self._tasks[task] = is_leaders_job
         task.add_done_callback(self._tasks.pop)
         # Python warns of a coroutine whose task was cancelled before it began.
         task.add_done_callback(lambda _: work.close())
 
-    async def _run(self, work: Coroutine[Any, Any, object]) -> None:
+    async def _run(self, work: _Work) -> None:
         await self._is_open.wait()
-        fields = {"node": self._node_id, "callback": getattr(work, "__qualname__", "a callback")}
-        try:
-            await work
-        except (NotLeaderError, StoppedError) as error:
-            logger.info("node %(node)s has ended %(callback)s: %(error)s", {**fields, "error": error})
-        except Exception:
-            logger.exception("node %(node)s continues without %(callback)s, which has failed", fields)
+        if (error := await _error_of(work)) is not None:
+            _log_end(self._fields_of(work), error)
+
+    async def _run_job(self, work: _Work, callback: _Callback) -> None:
+        """Run a leader's job.  It has failed for good only if it raises while this leadership lasts."""
+        changes = self._changes
+        fields = self._fields_of(work)
+        await self._is_open.wait()
+        pause_s = _FIRST_PAUSE_S
+        began_s = time.monotonic()
+        while (error := await _error_of(work)) is not None:
+            # A job may turn its cancellation into another exception.
+            is_leading = changes == self._changes
+            if not (is_leading and callback.must_restart):
+                _log_end(fields, error)
+                if is_leading:
+                    self.failed_jobs += 1
+                return
+            if time.monotonic() - began_s > _MAX_PAUSE_S:
+                pause_s = _FIRST_PAUSE_S  # the job had recovered
+            _log_restart(fields, error, pause_s)
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, _MAX_PAUSE_S)
+            self.job_restarts += 1
+            began_s = time.monotonic()
+            work = _call_again(callback)
+
+    def _fields_of(self, work: _Work) -> dict[str, str]:
+        return {"node": self._node_id, "callback": getattr(work, "__qualname__", "a callback")}
+
+
+def _log_end(fields: dict[str, str], error: BaseException) -> None:
+    if isinstance(error, _NOT_LEADING):
+        logger.info("node %(node)s has ended %(callback)s: %(error)s", {**fields, "error": error})
+    else:
+        logger.error("node %(node)s continues without %(callback)s, which has failed", fields, exc_info=error)
+
+
+def _log_restart(fields: dict[str, str], error: BaseException, pause_s: float) -> None:
+    text = "node %(node)s starts %(callback)s again in %(pause_s).1f s, if it still leads: %(error)r"
+    # Every transfer of leadership causes these errors, so they need no traceback.
+    is_routine = isinstance(error, (*_NOT_LEADING, BusyError))
+    logger.warning(text, {**fields, "pause_s": pause_s, "error": error}, exc_info=None if is_routine else error)
+
+
+async def _error_of(work: _Work) -> BaseException | None:
+    """What ``work`` raises; only the cancellation of the current task passes."""
+    try:
+        await work
+    except asyncio.CancelledError as error:
+        task = asyncio.current_task()
+        if task is None or task.cancelling():
+            raise
+        return error  # the job has awaited something that was cancelled
+    except Exception as error:  # noqa: BLE001 - the caller logs it
+        return error
+    return None
+
+
+async def _call_again(callback: _Callback) -> None:
+    work = callback.function(True)
+    if inspect.iscoroutine(work):
+        await work
 
 
 def _require_one_argument(callback: Callable[[bool], object]) -> None:

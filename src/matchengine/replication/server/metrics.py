@@ -67,6 +67,7 @@ class MetricsPage:
         families += self._process.collect()
         families += _of_status(status, self._node.config.timing)
         families += _of_time(self._node)
+        families += _of_jobs(self._node)
         if self._node.measurements is not None:
             families += _of_measurements(self._node.measurements)
             families += _of_elections(self._node.measurements)
@@ -160,6 +161,14 @@ def _of_time(node: RaftNode) -> Iterator[Metric]:
     ends = {} if own is None else {"node": own.ends_at, "authority": own.authority_ends_at}
     text = "When a certificate expires; the label is node or authority."
     yield family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
+
+
+def _of_jobs(node: RaftNode) -> Iterator[Metric]:
+    callbacks = node.group.callbacks
+    text = "On the leader: jobs of on_leadership that an exception has ended until the next election."
+    yield family("leader_jobs_failed", text, callbacks.failed_jobs)
+    text = "How often a job of on_leadership was started again after an exception."
+    yield family("leader_job_restarts_total", text, callbacks.job_restarts)
 
 
 def _failure_tolerance(status: EngineStatus) -> int:
