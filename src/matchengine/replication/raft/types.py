@@ -57,8 +57,9 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     ``data`` and ``extensions`` are opaque.  ``appended_at`` is the leader's wall clock when it appended the entry, in
     nanoseconds since the epoch, or 0; only the state machine uses it.  ``level`` is the cluster's machine level at this
     entry, ``library_level`` its library level, and ``client`` is the name of the session that sent the command.
-    ``is_checked`` says that the leader's :class:`matchengine.Machine` has read the command completely.  These four
-    fields are set when the entry is executed, and are neither stored nor sent.
+    ``is_checked`` says that the leader's :class:`matchengine.Machine` has read the command completely.  ``place`` counts
+    the commands that share this log entry, from 0.  These five fields are set when the entry is executed, and are
+    neither stored nor sent.
     """
 
     index: Index
@@ -71,6 +72,12 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     client: str = ""
     library_level: int = 0
     is_checked: bool = False
+    place: int = 0
+
+    @property
+    def position(self) -> tuple[Index, int]:
+        """``(index, place)``, which rises with every command, and is the same on all nodes and in every replay."""
+        return self.index, self.place
 
     @property
     def size(self) -> int:

@@ -467,7 +467,7 @@ class SessionMachine:
         return answer
 
     def _execute(self, entry: Entry, session: Session, payload: bytes, place: int) -> Answer | Execution:
-        begun = self._begin_for(session, entry, payload)
+        begun = self._begin_for(session, entry, payload, place)
         if isinstance(begun, bytes):
             return self._keep(session, entry.index, place, begun)
         return _Concluded(begun, partial(self._keep, session, entry.index, place))
@@ -477,7 +477,7 @@ class SessionMachine:
         self.results.append(answer if self.codec is None else self.codec.compared_answer(whole(payload)))
         return self._table.keep(session, answer)
 
-    def _begin_for(self, session: Session, entry: Entry, payload: bytes) -> bytes | Execution:
+    def _begin_for(self, session: Session, entry: Entry, payload: bytes, place: int) -> bytes | Execution:
         command = Entry(
             entry.index,
             entry.term,
@@ -489,6 +489,7 @@ class SessionMachine:
             session.name,
             self.levels.library,
             self.codec is not None and self.levels.library >= EXACT_MACHINES,
+            place,
         )
         return self._begin_inner(command)
 
@@ -515,7 +516,7 @@ class SessionMachine:
                 self._first_answers.remember_all(table, self._table.now, shared)
             return self._keep(session, entry.index, place, with_statuses(statuses, answer))
 
-        return _then(self._begin_for(session, entry, payload), conclude)
+        return _then(self._begin_for(session, entry, payload, place), conclude)
 
     def _statuses(self, table: RequestTable, stamp: int) -> bytes:
         """The status of each request."""
