@@ -38,7 +38,7 @@ PARTS = {
     "programs": Part(
         "bots backtest", WAITING, tools="go bot-pythons freqtrade nautilus hummingbot node-binance xchange"
     ),
-    "drills": Part("drill examples", WAITING, tools="go"),
+    "drills": Part("drill examples", WAITING, tools="go grpc-js"),
     "gateways": Part("gateways embedded", WAITING),
     "platforms": Part("platforms", ALONE, tools="wine qemu"),
     "power": Part("integration/test_power_cuts.py", ALONE, tools="guest"),
