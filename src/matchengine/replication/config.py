@@ -68,6 +68,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
     binary.  ``feature_level`` is the initial level of a cluster that this node founds; it defaults to the newest, and a
     lower level lets older versions join.  ``quiet_share`` has no effect.
 
+    A node that stops gives the calls in flight ``stop_grace_s`` to finish, and then cancels them.
+
     ``tls`` is the directory of the node's certificate (``docs/guides/security.md``).  Without it, there is no
     authentication or encryption, and the node listens beyond the loopback interface only if ``insecure`` is set.
     """
@@ -100,6 +102,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     request_memory: int = 256
     memory: int = 4096
     quiet_share: int = compat.QUIET_SHARE
+    stop_grace_s: float = 0.5
 
     def __post_init__(self) -> None:
         if self.engine not in tuple(BackendName):
@@ -134,6 +137,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
     def _check_numbers(self) -> None:
         if not 0 < self.session_idle_s < math.inf:
             raise ValueError(f"session_idle_s: {self.session_idle_s} is not a number of seconds above 0")
+        if not 0 <= self.stop_grace_s < math.inf:
+            raise ValueError(f"stop_grace_s: {self.stop_grace_s} is not a number of seconds, 0 or more")
         if self.connections < 1:
             raise ValueError(f"connections: {self.connections} is below 1")
         compat.no_effect("quiet_share", is_used=self.quiet_share != compat.QUIET_SHARE)

@@ -44,11 +44,22 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     handlers call :meth:`apply` and :meth:`query`.  ``services`` is as for :class:`matchengine.RaftNode`; there, the
     node's ``machine`` is the session table that wraps your machine.
 
+    ``interceptors`` and ``server_options`` are as for ``grpc.aio.server``.  The interceptors see the calls to your own
+    services, after the check of roles and quotas (``docs/guides/grpc-server.md``).
+
     Call all methods from the event loop that started the node.  Membership changes, :meth:`transfer_leadership` and
     :meth:`upgrade` raise NotLeaderError, which names the leader, unless this node is the leader.
     """
 
-    def __init__(self, config: NodeConfig, machine: M_co, services: Sequence[AddServices] = ()) -> None:
+    def __init__(
+        self,
+        config: NodeConfig,
+        machine: M_co,
+        services: Sequence[AddServices] = (),
+        *,
+        interceptors: Sequence[grpc.aio.ServerInterceptor] = (),
+        server_options: Sequence[tuple[str, int | str]] = (),
+    ) -> None:
         """Raises TypeError unless ``machine`` is a storable state machine, and ValueError if ``order_entry`` is set."""
         require_machine(machine)
         if config.order_entry:
@@ -63,7 +74,13 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
                 raise TypeError(f"services: {type(each).__name__} is not a function; pass a servicer to add_service")
         self._machine = machine
         self._services = [machine_services, *services]
-        self._raft = RaftNode(config, SessionMachine(machine), (self._add_services,))
+        self._raft = RaftNode(
+            config,
+            SessionMachine(machine),
+            (self._add_services,),
+            interceptors=interceptors,
+            server_options=server_options,
+        )
         self._commands = OwnCommands(self._raft)
         #: The event loop in which it was started.
         self._loop: asyncio.AbstractEventLoop | None = None

@@ -61,6 +61,7 @@ def test_neither_family_reaches_all():
 
 
 def test_a_service_that_leads():
-    ((key, value),) = leader_finder.leader_options("Example")
+    (key, value), *keepalive = leader_finder.leader_options("Example")
+    assert dict(keepalive)["grpc.keepalive_time_ms"] + dict(keepalive)["grpc.http2.ping_timeout_ms"] == 15_000
     assert key == "grpc.service_config"
     assert '"serviceName": "Example"' in value

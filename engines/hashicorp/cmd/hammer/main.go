@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/health"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
 	"matchengine/engines/hashicorp/examplepb"
@@ -34,6 +35,9 @@ const (
 	longestPause = 200 * time.Millisecond
 	serviceRule  = `{"healthCheckConfig": {"serviceName": "Example"}, "loadBalancingConfig": [{"round_robin": {}}]}`
 )
+
+// A frozen leader closes no connection and stays healthy, so only a ping finds it out.
+var pings = keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
 
 type hammer struct {
 	client  examplepb.ExampleClient
@@ -74,7 +78,7 @@ func main() {
 	if *workers < 1 || *count < 0 {
 		log.Fatal("hammer: --workers must be at least 1, --count at least 0")
 	}
-	connection, err := grpc.NewClient(*addresses,
+	connection, err := grpc.NewClient(*addresses, grpc.WithKeepaliveParams(pings),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultServiceConfig(serviceRule))
 	if err != nil {
 		log.Fatalf("hammer: %v", err)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/encoding/gzip" // expanded here: the other half refuses compression
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -24,6 +25,9 @@ const (
 	window     = 4 << 20
 	maxHeaders = 16 << 10 // as in the other half; gRPC by itself keeps 16 MiB for each connection
 )
+
+// Callers notice a frozen node by their pings.  By itself gRPC admits one in five minutes.
+var admittedPings = keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}
 
 // forBatches are options for the few connections that this process opens.  By itself gRPC makes a system call for every
 // 32 KiB, and sends pings to find the size of its windows.
@@ -101,6 +105,7 @@ func (p *proxy) serverOptions() []grpc.ServerOption {
 		grpc.MaxRecvMsgSize(maxRequest),
 		grpc.MaxSendMsgSize(maxAnswer),
 		grpc.MaxHeaderListSize(maxHeaders),
+		grpc.KeepaliveEnforcementPolicy(admittedPings),
 		grpc.InitialWindowSize(window),
 		grpc.InitialConnWindowSize(window),
 	}

@@ -15,12 +15,14 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/Jille/raft-grpc-leader-rpc/leaderhealth"
 	"github.com/Jille/raftadmin"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
 	"matchengine/engines/hashicorp/internal/certificates"
@@ -95,7 +97,8 @@ func serve(s settings) error {
 	if err != nil {
 		return err
 	}
-	server := grpc.NewServer(incoming...)
+	pings := keepalive.EnforcementPolicy{MinTime: 5 * time.Second} // the hammers ping quiet nodes
+	server := grpc.NewServer(append(incoming, grpc.KeepaliveEnforcementPolicy(pings))...)
 	node.transport.Register(server)
 	registerExample(server, node.raft, words)
 	leaderhealth.Setup(node.raft, server, []string{"Example"})

@@ -7,6 +7,7 @@ would not do: gRPC does not show it the certificate.
 from __future__ import annotations
 
 import asyncio
+from abc import abstractmethod
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeAlias, cast
@@ -20,7 +21,8 @@ from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEM
 from matchengine.replication.admission.carried_call import CarriedCall
 from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
-from matchengine.replication.admission.handlers import CallContext, Serve, coroutine_of
+from matchengine.replication.admission.handlers import CallContext, CallDetails, Serve, coroutine_of
+from matchengine.replication.admission.interceptors import Interceptors
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.auth.method_roles import LeastRole, least_role, roles_for
@@ -39,6 +41,10 @@ class OwnService(grpc.ServiceRpcHandler):
     """A service of the user's program, whose methods need ``role``."""
 
     role: AccessRole
+
+    @abstractmethod
+    def report_failures(self, serve: Serve, method: str) -> Serve:
+        """``serve``, with a status for the exceptions that no interceptor has handled."""
 
 
 def caller(context: CallContext) -> Identity | None:
@@ -72,7 +78,8 @@ class Guard:
     ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
     in ``calls``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
     methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
-    certificates, and ``backlog`` learns of the calls that have a single request.
+    certificates, and ``backlog`` learns of the calls that have a single request.  ``interceptors`` run inside of the
+    check.
     """
 
     def __init__(
@@ -83,7 +90,10 @@ class Guard:
         observe: Callable[[Serve, str, bool], Serve] | None = None,
         expiring: ExpiringCalls | None = None,
         backlog: Backlog | None = None,
+        *,
+        interceptors: Interceptors | None = None,
     ) -> None:
+        self._interceptors = interceptors or Interceptors()
         self._backlog = backlog or Backlog()
         self._expiring = expiring
         self._observe = observe
@@ -96,26 +106,28 @@ class Guard:
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
         """The same service, with the check before each of its methods."""
-        role = service.role if isinstance(service, OwnService) else AccessRole.ADMIN
-        guarded = _GuardedService(service, partial(self._guarded, role))
+        guarded = _GuardedService(service, partial(self._guarded, service))
         self._services.setdefault(service.service_name(), guarded)
         return guarded
 
     def handler(self, method: str) -> Any:
         """What serves ``/SERVICE/METHOD``, with its check, for a :class:`CarriedCall`; None if no service has it."""
         service = self._services.get(method.split("/")[1])
-        return None if service is None else service.service(_Named(method))
+        return None if service is None else service.service(CallDetails(method))
 
     def unchecked_handler(self, method: str) -> Any:
         """The same without the check, for a caller in the node's own process."""
         service = self._services.get(method.split("/")[1])
-        return None if service is None else service.unchecked.service(_Named(method))
+        return None if service is None else service.unchecked.service(CallDetails(method))
 
-    def _guarded(self, role_of_service: AccessRole, handler: Any, method: str) -> Any:
+    def _guarded(self, service: grpc.ServiceRpcHandler, handler: Any, method: str) -> Any:
+        role_of_service = service.role if isinstance(service, OwnService) else AccessRole.ADMIN
         least = least_role(method, self._services, role_of_service)
         if self._identify is None and least is AccessRole.NODE:
             return handler
-        behaviour = coroutine_of(handler)
+        behaviour = coroutine_of(handler) if least is AccessRole.NODE else self._interceptors.around(handler, method)
+        if isinstance(service, OwnService):
+            behaviour = service.report_failures(behaviour, method)
 
         async def serve(requests: Any, context: CallContext) -> Any:
             found = None if self._identify is None else self._identify(context)
@@ -231,11 +243,6 @@ def _connection(context: CallContext) -> str:
     """The other end of a connection; ``""`` for a socket that other programs forward to."""
     peer = context.peer()
     return "" if peer.startswith("unix") else peer
-
-
-class _Named(grpc.HandlerCallDetails):
-    def __init__(self, method: str) -> None:
-        self.method, self.invocation_metadata = method, ()
 
 
 class _GuardedService(grpc.ServiceRpcHandler):

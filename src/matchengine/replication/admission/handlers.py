@@ -26,6 +26,9 @@ CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 #: Serves a call, with its request or its stream of requests, and its context.  It writes a stream of responses itself.
 Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
 
+#: Takes the place of a single request that cannot be parsed.
+UNPARSABLE: Final = object()
+
 #: Where a handler has its method, by whether requests and responses are streams.
 _KINDS: Final = {
     (False, False): "unary_unary",
@@ -35,6 +38,14 @@ _KINDS: Final = {
 }
 #: The methods of gRPC's context that have to be awaited.
 _AWAITED: Final = frozenset({"abort", "abort_with_status", "read", "send_initial_metadata", "write"})
+
+
+class CallDetails(grpc.HandlerCallDetails):
+    """What gRPC tells services and interceptors about a call."""
+
+    def __init__(self, method: str, metadata: Any = ()) -> None:
+        self.method = method
+        self.invocation_metadata = metadata
 
 
 def coroutine_of(handler: Any) -> Serve:
@@ -53,10 +64,10 @@ def coroutine_of(handler: Any) -> Serve:
     return write_all if _is_marked(behaviour, inspect.isasyncgenfunction) else serve_on_thread
 
 
-def with_coroutine(handler: Any, serve: Serve) -> Any:
-    """A handler of the same kind and with the same messages, whose calls ``serve`` serves."""
+def with_behaviour(handler: Any, behaviour: Callable[[Any, CallContext], Any]) -> Any:
+    """A handler of the same kind and with the same messages, whose calls ``behaviour`` serves."""
     make = getattr(grpc, f"{_kind_of(handler)}_rpc_method_handler")
-    return make(serve, handler.request_deserializer, handler.response_serializer)
+    return make(behaviour, handler.request_deserializer, handler.response_serializer)
 
 
 def _kind_of(handler: Any) -> str:

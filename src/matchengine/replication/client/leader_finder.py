@@ -243,10 +243,20 @@ def channel_target(target: str) -> str:
     raise ValueError(f"target: neither IPv4 nor IPv6 reaches every address of {target!r}")
 
 
-def leader_options(service: str) -> tuple[tuple[str, str], ...]:
-    """Return the options for a channel that sends requests only to nodes where ``service`` is healthy."""
+def leader_options(service: str) -> tuple[tuple[str, int | str], ...]:
+    """Return the options for a channel that sends requests only to nodes where ``service`` is healthy.
+
+    The channel pings quiet nodes, and so leaves a frozen or unreachable leader after 15 s.
+    """
     config = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": service}}
-    return (("grpc.service_config", json.dumps(config)),)
+    return (
+        ("grpc.service_config", json.dumps(config)),
+        ("grpc.keepalive_time_ms", 10_000),
+        ("grpc.keepalive_timeout_ms", 5_000),
+        # By itself gRPC waits a minute for the answer to a ping, and stops pinging on a quiet stream.
+        ("grpc.http2.ping_timeout_ms", 5_000),
+        ("grpc.http2.max_pings_without_data", 0),
+    )
 
 
 def _resolve(address: str) -> dict[int, str]:

@@ -14,6 +14,7 @@ from matchengine.errors import MachineError, MatchEngineError, StoppedError, tex
 from matchengine.replication.admission.admission import Admission
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
+from matchengine.replication.admission.interceptors import Interceptors
 from matchengine.replication.auth.certificate_faults import name_fault
 from matchengine.replication.auth.directory import TlsDirectory, faults_text
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, node_name
@@ -28,6 +29,8 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint, require_node_threads
+from matchengine.replication.transport.instrumentation import tracing_interceptors
+from matchengine.replication.transport.server_settings import ServerSettings
 from matchengine.util.bind_errors import bind_failure
 from matchengine.util.shielding import shield_opening
 
@@ -58,11 +61,13 @@ class Host:
         config: NodeConfig,
         machine: StateMachine,
         add_services: Callable[[grpc.aio.Server], object],
+        server_settings: ServerSettings,
         *,
         clock: Callable[[], int] | None = None,
         read_floor: Callable[[], Index] | None = None,
     ) -> None:
         self._config, self._add_services = config, add_services
+        self._server_settings = server_settings
         self.tls = open_tls(config, has_clients=isinstance(machine, SessionMachine))
         self.group = Group(config, machine, self.tls, self._group_stopped, clock=clock, read_floor=read_floor)
         self.admission = Admission(config, self.group.read_index)
@@ -127,14 +132,16 @@ class Host:
         address = group.backend.service_address
         # Behind HashiCorp's process, which ends TLS and has one connection for all clients, the socket is private.
         is_forwarded = address.startswith("unix:")
-        self._server = make_server() if is_forwarded else make_server(config.client_open_calls, has_tls=bool(tls))
+        self._server = self._make_server(is_forwarded=is_forwarded)
         self._server.add_generic_rpc_handlers((OtherClusters(config.id, lambda: group.cluster_id),))
         identify = None if tls is None else forwarded_caller if is_forwarded else caller
         observe = None if group.measurements is None else group.measurements.calls.observe
         expiring = None if tls is None else ExpiringCalls(tls, is_forwarded=is_forwarded)
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
-        guard = Guard(identify, admission.calls, admission.connections.calls, observe, expiring, group.backlog)
+        interceptors = Interceptors(tracing_interceptors(), self._server_settings.interceptors)
+        calls = admission.connections.calls
+        guard = Guard(identify, admission.calls, calls, observe, expiring, group.backlog, interceptors=interceptors)
         self.run_until_stopped(guard.enforce_deadlines())
         services = services_of(self._server, guard)
         group.backend.add_to(services)
@@ -149,6 +156,18 @@ class Host:
         self.run_until_stopped(admission.connections.enforce(address))
         # gRPC logs an error if its start is cancelled, as by a SIGTERM; the start is quick.
         await asyncio.shield(self._server.start())
+
+    def _make_server(self, *, is_forwarded: bool) -> grpc.aio.Server:
+        options = self._server_settings.options
+        if not is_forwarded:
+            return make_server(self._config.client_open_calls, has_tls=bool(self.tls), own_options=options)
+        if options:
+            logger.warning(
+                "node %(node)s: server_options apply only behind HashiCorp Raft's process, which holds the callers' "
+                "connections and keeps its own limits",
+                {"node": self._config.id},
+            )
+        return make_server(own_options=options)
 
     # --- stop ------------------------------------------------------------------------------
 
@@ -204,7 +223,7 @@ class Host:
             await asyncio.sleep(max(linger_s, _FAREWELL_S))
         for endpoint in self._endpoints:
             await self._release(endpoint.stop())
-        await self._release(self._server.stop(grace=0.5))
+        await self._release(self._server.stop(grace=self._config.stop_grace_s))
         await self._release(self.group.close())
         self._cancel_tasks()  # those of a start that was still in progress
         note_closed_endpoint()

@@ -18,6 +18,7 @@ from matchengine.replication.host.group import Group
 from matchengine.replication.host.host import Host
 from matchengine.replication.host.measurements import Metric, ReadMetric
 from matchengine.replication.raft.types import Index, Term
+from matchengine.replication.transport.server_settings import ServerSettings
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -49,7 +50,8 @@ class RaftNode(compat.OldRaftNodeMembers):
     """The low-level server that replicates ``machine``; most programs use ``Node``.
 
     Each of the ``services`` is a function ``add(node, server)``.  At the start, it adds servicers to the ``grpc.aio``
-    server, and returns their full names, such as ``["bank.Bank"]``.
+    server, and returns their full names, such as ``["bank.Bank"]``.  ``interceptors`` and ``server_options`` are as
+    for :class:`matchengine.Node`.
 
     Call all methods from the event loop that called :meth:`start`.  A fatal error, such as a disk failure or an
     exception from the state machine, stops the node, and :meth:`wait_stopped` raises it.
@@ -67,12 +69,19 @@ class RaftNode(compat.OldRaftNodeMembers):
         *,
         clock: Callable[[], int] | None = None,
         read_floor: Callable[[], Index] | None = None,
+        interceptors: Sequence[grpc.aio.ServerInterceptor] = (),
+        server_options: Sequence[tuple[str, int | str]] = (),
     ) -> None:
         require_machine(machine)
         self.config = config
         self.machine = machine
         self._host = Host(
-            config, machine, lambda server: [add(self, server) for add in services], clock=clock, read_floor=read_floor
+            config,
+            machine,
+            lambda server: [add(self, server) for add in services],
+            ServerSettings(interceptors, server_options),
+            clock=clock,
+            read_floor=read_floor,
         )
         # These two are for the package's own services.
         self.group, self.admission = self._host.group, self._host.admission

@@ -11,7 +11,7 @@ import grpc
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.admission.guard import OwnService
-from matchengine.replication.admission.handlers import CallContext, coroutine_of, with_coroutine
+from matchengine.replication.admission.handlers import CallContext, Serve, coroutine_of, with_behaviour
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.server.checks import strict_handler
 from matchengine.replication.server.errors import abort_for_stock_client
@@ -86,12 +86,20 @@ class _Service(OwnService):
         if handler is None:
             return None
         serve = coroutine_of(handler)
-        method = details.method
 
         async def serve_or_abort(request: Any, context: CallContext) -> Any:
             try:
                 return await serve(request, context)
             except MatchEngineError as error:
+                await abort_for_stock_client(context, error)
+
+        return strict_handler(with_behaviour(handler, serve_or_abort))
+
+    def report_failures(self, serve: Serve, method: str) -> Serve:
+        async def serve_or_report(request: Any, context: CallContext) -> Any:
+            try:
+                return await serve(request, context)
+            except MatchEngineError as error:  # of an interceptor that uses the node
                 await abort_for_stock_client(context, error)
             except Exception as error:
                 own_code: object = context.code()  # None until a handler sets one, although the stubs say otherwise
@@ -102,4 +110,4 @@ class _Service(OwnService):
                 logger.exception("the handler of %(method)s has failed", {"method": method})
                 await context.abort(grpc.StatusCode.UNKNOWN, f"the handler has raised {type(error).__name__}")
 
-        return strict_handler(with_coroutine(handler, serve_or_abort))
+        return serve_or_report

@@ -17,12 +17,13 @@ from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
 from matchengine.replication.transport.grpc_threads import guarded
+from matchengine.replication.transport.instrumentation import PLAIN_CHANNELS, PLAIN_SERVERS
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
 #: What a stock gRPC server accepts, and so do those of nodes.  Commands, and what the core sends, are far smaller.  A
 #: few clients with larger ones could fill a node's memory, and it would stand still while it reads them.
-_MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
+MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
 #: Answers of peers.
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
 #: Calls of one connection beyond its limit that gRPC hands to the node.
@@ -40,8 +41,8 @@ _RECONNECT: Final = (
     ("grpc.use_local_subchannel_pool", 1),
 )
 #: A connection ends when the other machine has confirmed nothing for 5 s.  After an outage of minutes, the system would
-#: otherwise wait up to two more before it sends again.  gRPC sets this limit only with pings, and servers hang up on
-#: clients that ping more often than every five minutes.
+#: otherwise wait up to two more before it sends again.  gRPC sets this limit only with pings, and nodes up to 0.8.0
+#: hang up on clients that ping more often than every five minutes.
 _KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
 #: An answer, or a window of large batches, must fit into the flow control of a connection that has just been made.
 _LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024)
@@ -59,7 +60,7 @@ _SERVICE_OPTIONS: Final = (
     ("grpc.max_reconnect_backoff_ms", 200),
     # Nodes from before slices send the answer to a sweep through a large book in one message.
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
-    ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
+    ("grpc.max_send_message_length", MAX_REQUEST_BYTES),
 )
 _PEER_OPTIONS: Final = (
     *_RECONNECT,
@@ -67,7 +68,7 @@ _PEER_OPTIONS: Final = (
     _LARGE_FRAMES,
     ("grpc.max_reconnect_backoff_ms", 500),
     ("grpc.max_receive_message_length", _MAX_PEER_RESPONSE_BYTES),
-    ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
+    ("grpc.max_send_message_length", MAX_REQUEST_BYTES),
     ("grpc.enable_retries", 0),
     # Peers answer in a few bytes, so their answers need no wider window.  The pings that measure a connection for that
     # wake the threads of an idle leader more often than its heartbeats do.
@@ -76,12 +77,15 @@ _PEER_OPTIONS: Final = (
 _SERVER_OPTIONS: Final = (
     _LOOKAHEAD,
     _LARGE_FRAMES,
-    ("grpc.max_receive_message_length", _MAX_REQUEST_BYTES),
+    ("grpc.max_receive_message_length", MAX_REQUEST_BYTES),
     ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
     # No compression.  A few KiB can expand to a whole message, and gRPC reads no connection during these milliseconds.
     ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
     # By itself gRPC keeps a connection that sends nothing for two minutes.
     ("grpc.server_handshake_timeout_ms", int(1000 * HANDSHAKE_S)),
+    # Callers notice a frozen node by their pings.  By itself gRPC admits one in five minutes.  See also ``proxy.go``.
+    ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
+    ("grpc.keepalive_permit_without_calls", 1),
     # A second process must not get a part of the connections.
     ("grpc.so_reuseport", 0),
 )
@@ -131,21 +135,22 @@ def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
-        return guarded(lambda: grpc.aio.insecure_channel(address, options=options))
+        return guarded(lambda: PLAIN_CHANNELS.insecure_channel(address, options=options))
     own = tls.current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
     options = (*options, ("grpc.ssl_target_name_override", host))
-    return guarded(lambda: grpc.aio.secure_channel(address, credentials, options))
+    return guarded(lambda: PLAIN_CHANNELS.secure_channel(address, credentials, options))
 
 
-def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Server:
+def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Options = ()) -> grpc.aio.Server:
     """The server of a node, still without a port; for ``open_calls`` on each connection, 0: any number.
 
     gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
+    The program's ``own_options`` replace those of the same name.
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
-    options = (*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()))
-    return guarded(lambda: grpc.aio.server(options=options))
+    options = dict((*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()), *own_options))
+    return guarded(lambda: PLAIN_SERVERS.server(options=tuple(options.items())))
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:

@@ -6,17 +6,17 @@ By default gRPC answers them with UNKNOWN and a text about its own classes, and 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Final, NoReturn, TypeAlias, cast
+from typing import Any, NoReturn, TypeAlias, cast
 
 import grpc
 from google.protobuf.message import DecodeError
+
+from matchengine.replication.admission.handlers import UNPARSABLE
 
 _Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 _Behaviour: TypeAlias = Callable[[Any, _Context], Awaitable[Any]]
 #: Ends a call with the status that its service uses for such requests.
 Refuse: TypeAlias = Callable[[_Context], Awaitable[NoReturn]]
-
-_NO_MESSAGE: Final = object()
 
 
 def strict(server: grpc.aio.Server, refuse: Refuse) -> grpc.aio.Server:
@@ -56,14 +56,14 @@ def _tolerant(decode: Callable[[bytes], Any]) -> Callable[[bytes], Any]:
         try:
             return decode(data)
         except DecodeError:
-            return _NO_MESSAGE
+            return UNPARSABLE
 
     return tolerant
 
 
 def _checked(behaviour: _Behaviour, refuse: Refuse) -> _Behaviour:
     async def checked(request: Any, context: _Context) -> Any:
-        if request is _NO_MESSAGE:
+        if request is UNPARSABLE:
             await refuse(context)
         return await behaviour(request, context)
 

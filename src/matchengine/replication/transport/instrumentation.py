@@ -1,0 +1,46 @@
+"""Makes channels and servers in a process whose gRPC is instrumented, as by OpenTelemetry or Sentry.
+
+Such tools replace the functions of ``grpc.aio`` with wrappers that put their interceptors before all others.  There,
+the interceptors would run before the check of roles, trace every heartbeat, and break the streams that use ``read`` and
+``write``.  So this package's channels go without them, and a node runs those for servers itself, behind its guard.
+
+gRPC has no public way to reach a replaced function, or to list a server's interceptors.  So this file uses the two
+private modules that define the functions.  Should gRPC rename those, only an instrumented process is affected.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Sequence
+from typing import Any, Final
+
+import grpc
+
+#: Has gRPC's own ``insecure_channel`` and ``secure_channel``.
+PLAIN_CHANNELS: Final[Any] = getattr(grpc.aio, "_channel", grpc.aio)
+#: Has gRPC's own ``server``.
+PLAIN_SERVERS: Final[Any] = getattr(grpc.aio, "_server", grpc.aio)
+
+_replacing: Final = threading.Lock()
+
+
+def tracing_interceptors() -> Sequence[grpc.aio.ServerInterceptor]:
+    """The interceptors that the tools in this process give to a new server; a server without a port shows them."""
+    if grpc.aio.server is PLAIN_SERVERS.server:
+        return ()
+    found: list[grpc.aio.ServerInterceptor] = []
+    own_thread = threading.current_thread()
+
+    def record(pool: object, handlers: object, interceptors: Any, *others: object) -> Any:
+        if threading.current_thread() is own_thread:
+            found.extend(interceptors)
+        return server_class(pool, handlers, interceptors, *others)
+
+    with _replacing:
+        server_class = PLAIN_SERVERS.Server
+        PLAIN_SERVERS.Server = record
+        try:
+            grpc.aio.server()
+        finally:
+            PLAIN_SERVERS.Server = server_class
+    return found
