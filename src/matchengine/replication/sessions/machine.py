@@ -63,7 +63,7 @@ from matchengine.replication.sessions.envelopes import (
     expanded_size,
 )
 from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
-from matchengine.replication.sessions.keyed import KEYED, FirstAnswer, FirstAnswers, IdempotencyKey, split_key
+from matchengine.replication.sessions.keyed import KEYED, FirstAnswer, FirstAnswers, IdempotencyKey, KeptAnswer, split_key
 from matchengine.replication.sessions.request_table import (
     TABLED,
     RequestTable,
@@ -197,6 +197,11 @@ class SessionMachine:
     def first_answer(self, name: bytes) -> FirstAnswer | None:
         """What is kept for the idempotency key with this name."""
         return self._first_answers.kept_for(name)
+
+    @property
+    def kept_answers(self) -> Sequence[KeptAnswer]:
+        """What is kept for all idempotency keys, the oldest first."""
+        return self._first_answers.in_order
 
     @property
     def forgotten_ns(self) -> int:
