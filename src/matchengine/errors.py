@@ -6,6 +6,7 @@ Malformed arguments raise TypeError or ValueError instead, before anything is se
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import Enum
 from typing import Any
 
 
@@ -106,8 +107,25 @@ class HistoryChangedError(RefusedError):
 class RejectedError(MatchEngineError):
     """The state machine rejected the command; the message comes from the machine.
 
-    Raise it in ``Machine.execute`` to reject a command.  The client that sent the command then raises it too.
+    Raise it in ``Machine.execute`` to reject a command.  The client that sent the command then raises it too, with
+    the same ``code``: a string of your choice, or None.  An enum member counts as its name.  If the code names a gRPC
+    error, as ``"NOT_FOUND"`` does, your own service ends the call with that status.
     """
+
+    code: str | None
+
+    def __init__(self, *args: object, code: str | Enum | None = None, **kwargs: object) -> None:
+        super().__init__(*args, **kwargs)  # a subclass may have a second base class
+        name = code.name if isinstance(code, Enum) else code
+        self._given_code = None if name is None else str(name)
+        # A subclass may have a ``code`` with a meaning of its own.
+        if code is not None or not hasattr(type(self), "code"):
+            vars(self).setdefault("code", self._given_code)
+
+
+def code_of(error: RejectedError) -> str | None:
+    """The code that was passed to the constructor of RejectedError, which a subclass need not call."""
+    return vars(error).get("_given_code")
 
 
 # --- clients -------------------------------------------------------------------------------

@@ -221,4 +221,4 @@ def test_a_flag_keeps_all_its_bits_or_the_command_is_refused(boundary, holder, j
     if boundary is enum.KEEP:
         assert refusal_of(6) is None
     else:
-        assert "marks" in refusal_of(6)
+        assert "marks" in str(refusal_of(6))

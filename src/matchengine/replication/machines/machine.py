@@ -25,7 +25,7 @@ from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origi
 
 import msgspec
 
-from matchengine.errors import MachineError, RejectedError, UnstorableStateError
+from matchengine.errors import MachineError, RejectedError, UnstorableStateError, code_of
 from matchengine.replication.contracts.levels import EXACT_MACHINES
 from matchengine.replication.contracts.state_machine import require_plain_function
 from matchengine.replication.machines.class_state import ClassState
@@ -76,6 +76,8 @@ _OTHER_RESULT: Final = (
 )
 _DONE: Final = b"+"
 _REJECTED: Final = b"-"
+#: Separates the text of a rejection from its code.  No UTF-8 text has this byte.
+_BEFORE_CODE: Final = b"\xff"
 _MALFORMED_TEXT: Final = "malformed command"
 _MALFORMED: Final = _REJECTED + _MALFORMED_TEXT.encode()
 #: Takes the sequence number of a refused command, so that the session has no gap, and a repetition of a committed
@@ -161,7 +163,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             encode = result_json if entry.library_level >= EXACT_MACHINES else sorted_json
             return _DONE + encode(self.execute(command))
         except RejectedError as error:
-            return _REJECTED + str(error).encode(errors="replace")
+            return _encode_rejection(error)
         finally:
             _ENTRY.reset(token)
 
@@ -327,14 +329,16 @@ class MachineCodec(Generic[C, R]):
             raise ValueError(f"{class_named_by(self.commands[0].description, data)}: {error}") from error
         raise ValueError(f"unknown field {reading.unknown[0]}")
 
-    def refusal_of(self, data: bytes) -> str | None:
+    def refusal_of(self, data: bytes) -> RejectedError | None:
         """What the client is told if ``data`` must not enter the log; None if it may."""
         try:
             self.whole_command(data)
             msgspec.json.decode(data)  # unknown fields can be found only in what this decodes
         except (ValueError, msgspec.MsgspecError) as error:
             cause = error.__cause__
-            return str(cause) if isinstance(cause, RejectedError) else f"{_MALFORMED_TEXT}: {error}"
+            if isinstance(cause, RejectedError):
+                return RejectedError(str(cause), code=code_of(cause))
+            return RejectedError(f"{_MALFORMED_TEXT}: {error}")
         return None
 
     def explained(self, answer: Answer, data: bytes) -> Answer:
@@ -344,7 +348,7 @@ class MachineCodec(Generic[C, R]):
         """
         if answer != _MALFORMED or (reason := self.refusal_of(data)) is None:
             return answer
-        return _REJECTED + reason.encode(errors="replace")
+        return _encode_rejection(reason)
 
     def command_in(self, entry: Entry) -> C:
         """The command of a committed entry; RejectedError if it has none, and MachineError if the node must stop."""
@@ -467,7 +471,7 @@ class MachineCodec(Generic[C, R]):
     def result_in(self, answer: bytes) -> R:
         """The result in an answer; RejectedError for a reject, and MachineError for a result of another type."""
         if not answer.startswith(_DONE):
-            raise RejectedError(answer[1:].decode(errors="replace"))
+            raise _decode_rejection(answer)
         return self._result.decode(answer[1:])
 
     def ask(self, method: Callable[..., Any], *args: object, **kwargs: object) -> tuple[bytes, Callable[[bytes], Any]]:
@@ -482,6 +486,17 @@ class MachineCodec(Generic[C, R]):
         bound.apply_defaults()
         _, *values = bound.arguments.values()
         return msgspec.json.encode((name, values)), asked.result.decode
+
+
+def _encode_rejection(error: RejectedError) -> bytes:
+    answer = _REJECTED + str(error).encode(errors="replace")
+    code = code_of(error)
+    return answer if code is None else answer + _BEFORE_CODE + code.encode(errors="replace")
+
+
+def _decode_rejection(answer: bytes) -> RejectedError:
+    text, separator, code = answer[1:].partition(_BEFORE_CODE)
+    return RejectedError(text.decode(errors="replace"), code=code.decode(errors="replace") if separator else None)
 
 
 def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:

@@ -24,6 +24,7 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
     UnstorableStateError,
+    code_of,
 )
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 from matchengine.replication.ingress.request_errors import (
@@ -124,6 +125,7 @@ def unary(
 
 #: A status may take three times as many bytes on the wire.  Above 8 KiB, clients report a temporary error in its place.
 _MAX_TEXT_BYTES: Final = 2000
+_ERROR_CODES: Final = {code.name: code for code in grpc.StatusCode if code is not grpc.StatusCode.OK}
 
 
 async def abort_for_stock_client(context: grpc.aio.ServicerContext[Any, Any], error: MatchEngineError) -> NoReturn:
@@ -131,6 +133,8 @@ async def abort_for_stock_client(context: grpc.aio.ServicerContext[Any, Any], er
     failure = failure_of(error)
     is_temporary = isinstance(error, BusyError | UnknownOutcomeError)
     code = grpc.StatusCode.UNAVAILABLE if is_temporary else failure.code
+    if isinstance(error, RejectedError):
+        code = _ERROR_CODES.get(code_of(error) or "", code)
     text = failure.text.encode(errors="replace")[:_MAX_TEXT_BYTES].decode(errors="ignore")
     await context.abort(code, text, failure.metadata())
 
