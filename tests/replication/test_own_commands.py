@@ -19,6 +19,7 @@ from matchengine import (
     UnknownOutcomeError,
 )
 from matchengine.replication.contracts.backend import Failure
+from matchengine.replication.server.id_shares import IdShares
 from matchengine.replication.server.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionLimits, end_named_envelope
 from matchengine.replication.sessions.keyed import KEPT_NS
@@ -109,7 +110,10 @@ async def test_an_id_that_others_have_displaced_is_not_executed_again_within_its
     await node.apply({}, request_id="victim")
     size = SessionLimits().first_answer_bytes - 100
     flood = SessionLimits().first_answers_bytes // size + 1
-    await asyncio.gather(*(node.apply({"a": size}, request_id=str(number)) for number in range(flood)))
+    with monkeypatch.context() as older_leader:
+        older_leader.setattr(IdShares, "try_reserve", lambda *_: True)
+        older_leader.setattr(IdShares, "release", lambda *_: None)
+        await asyncio.gather(*(node.apply({"a": size}, request_id=str(number)) for number in range(flood)))
     with pytest.raises(BusyError, match="may have been forgotten"):
         await node.apply({}, request_id="victim")
     assert node.machine.executed == 1 + flood

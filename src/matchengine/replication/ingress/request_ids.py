@@ -49,10 +49,13 @@ def _mark_of(identity: str) -> bytes:
 
 
 def used_for_another(request_id: str) -> InvalidArgumentError:
-    """The error for a command that differs from the first one with its id."""
+    """The error for a command that differs from the first one with its id.
+
+    A new release of a program may make another command of the same request, so the text must not deny its execution.
+    """
     return InvalidArgumentError(
-        f"request_id: {request_id[:_SHOWN]!r} was used for another command, and this command was not executed; "
-        "give each request an id of its own, and repeat a request unchanged"
+        f"request_id: {request_id[:_SHOWN]!r} was used for another command, which was executed; this call has "
+        "changed nothing. If it repeats that request, read the state for the outcome; a new request needs a new id"
     )
 
 

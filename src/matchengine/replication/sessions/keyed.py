@@ -50,7 +50,7 @@ KEPT_NS: Final = 90 * 10**9
 #: A later time counts as this far ahead of the log's.  Otherwise one wrong clock would have all requests refused.
 MAX_AHEAD_NS: Final = 10 * 10**9
 #: What a key takes in memory beside its answer.
-_OVERHEAD_BYTES: Final = 256
+OVERHEAD_BYTES: Final = 256
 
 
 class IdempotencyKey(NamedTuple):
@@ -83,6 +83,7 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The answer to the first command with a key, which was executed at the log's time ``executed_ns``."""
 
     name: bytes
+    #: The key of a request id has a checksum in the digits below a millisecond, unless :attr:`is_time_capped`.
     made_ns: int
     executed_ns: int
     answer: bytes
@@ -92,6 +93,11 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def names(self) -> Sequence[bytes]:
         """The names under which it is found."""
         return (self.name,)
+
+    @property
+    def is_time_capped(self) -> bool:
+        """Whether ``made_ns`` was replaced because it was too far ahead, as after a repair of time."""
+        return self.made_ns == self.executed_ns + MAX_AHEAD_NS
 
     def is_for(self, owner: int | None) -> bool:
         """Whether a command of this owner may get the answer."""
@@ -213,7 +219,7 @@ class FirstAnswers:
         """Add the newest answer, whose names are unknown."""
         self.in_order.append(kept)
         self._by_name.update(zip(kept.names, repeat(kept)))
-        self._bytes += _bytes_of(kept)
+        self._bytes += bytes_of(kept)
 
     def turn_back(self, now_ns: int) -> None:
         """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
@@ -230,7 +236,7 @@ class FirstAnswers:
             oldest = self.in_order.popleft()
             # The empty deque runs the loop without a step of Python for each name.
             deque(map(self._by_name.pop, oldest.names), maxlen=0)
-            self._bytes -= _bytes_of(oldest)
+            self._bytes -= bytes_of(oldest)
             self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
 
     def _must_forget(self, now_ns: int) -> bool:
@@ -241,8 +247,9 @@ def _owner(number: int) -> int | None:
     return None if number == NO_OWNER else number
 
 
-def _bytes_of(kept: KeptAnswer) -> int:
-    return _OVERHEAD_BYTES * len(kept.names) + len(kept.answer)
+def bytes_of(kept: KeptAnswer) -> int:
+    """What an answer and its keys count against the memory for all keys."""
+    return OVERHEAD_BYTES * len(kept.names) + len(kept.answer)
 
 
 def _forgotten(index: int, place: int) -> Answer:

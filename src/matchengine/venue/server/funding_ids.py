@@ -9,7 +9,7 @@ from matchengine.replication.admission.caller import caller_identity
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
 from matchengine.replication.ingress.request_ids import key_name, private_name
 from matchengine.replication.server.checks import require_level
-from matchengine.replication.server.request_ids import checksum_of, is_answer_to, new_key
+from matchengine.replication.server.request_ids import checksum_of, is_answer_to, new_key, require_recent_keys
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions import SessionAnswer, decode_answer
 from matchengine.replication.sessions.keyed import IdempotencyKey
@@ -30,6 +30,8 @@ async def fund_once(
     name = private_name(identity, key_name(f"{identity}/funding/{first_account(packed)}", request.request_id))
     checksum = checksum_of(packed)
     first = sessions_of(node).first_answer(name)
+    if first is None:
+        require_recent_keys(node)
     key = new_key(node, name, checksum) if first is None else IdempotencyKey(name, first.made_ns)
     outcome = await (await requests.propose(request, packed, key))
     # Another worker's request with this id may have been in flight.
