@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import msgspec
 
-from matchengine.errors import RefusedError, RejectedError
+from matchengine.errors import RefusedError
 from matchengine.replication.machines.machine import MachineCodec
 from matchengine.replication.machines.ordering import sorted_json
 from matchengine.replication.server.own_session import OwnSession
@@ -62,7 +62,7 @@ class OwnCommands:
             raise RefusedError(f"command: {len(payload)} bytes are above the limit of {_MAX_BYTES}; split it")
         refusal = self._machine.context.run(self._codec.refusal_of, payload)
         if refusal is not None:
-            raise RejectedError(refusal)
+            raise refusal
         return payload
 
     async def query(self, method: Callable[..., Any], /, *args: object, **kwargs: object) -> Any:
