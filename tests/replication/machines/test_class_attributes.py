@@ -19,6 +19,8 @@ import pytest
 from matchengine import Entry, Machine, UnstorableStateError
 from matchengine.testing import CheckedMachine
 
+LARGE = 2000
+
 
 def shop_with(start, use):
     class Shop(Machine[int, None]):
@@ -46,7 +48,22 @@ class Drawer:
         return len(self.coins)
 
 
+class Calendar(dict):
+    """Fills itself a week at a time, like a library's table of holidays."""
+
+    __module__ = "calendar"
+
+    def __getitem__(self, day):
+        for each in range(day - day % 7, day - day % 7 + 7):
+            self.setdefault(each, "open")
+        return super().__getitem__(day)
+
+
 CHANGES = {
+    "bytes": (lambda: bytearray(2), lambda shop: shop.extra.__setitem__(0, 1)),
+    "default": (lambda: defaultdict(list), lambda shop: shop.extra["tea"].append(1)),
+    "calendar": (Calendar, lambda shop: shop.extra.update({3: "closed"})),
+    "large table": (lambda: list(range(LARGE)), lambda shop: shop.extra.pop()),
     "new key": (dict, lambda shop: shop.extra.update(tea=1)),
     "new value": (lambda: {"tea": 1}, lambda shop: shop.extra.update(tea=2)),
     "deep inside": (lambda: ({"tea": [{1}]},), lambda shop: shop.extra[0]["tea"][0].add(2)),
@@ -74,6 +91,10 @@ def metric(kind, *labels):
 
 
 USES = {
+    "default": (lambda: defaultdict(lambda: decimal.Decimal(3)), lambda shop: shop.extra["tea"]),
+    "nested default": (lambda: [defaultdict(lambda: defaultdict(int))], lambda shop: shop.extra[0]["tea"]["green"]),
+    "large default": (lambda: defaultdict(int, dict.fromkeys(range(LARGE), 1)), lambda shop: shop.extra["tea"]),
+    "calendar": (lambda: {"us": Calendar()}, lambda shop: shop.extra["us"][3]),
     "table": (lambda: {"tea": [decimal.Decimal(3)]}, lambda shop: shop.extra["tea"]),
     "logger": (lambda: logging.getLogger("shop"), lambda shop: shop.extra.debug("sold")),
     "counter": (lambda: metric(prometheus_client.Counter, "item"), lambda shop: shop.extra.labels("tea").inc()),
@@ -190,7 +211,7 @@ def test_a_machine_with_its_own_snapshots_may_keep_its_state_in_the_class():
     assert CheckedMachine(Stored()).apply(1) is None
 
 
-def test_commands_do_not_read_a_table():
+def test_commands_do_not_read_a_large_table():
     reads = []
 
     class Price:
@@ -198,7 +219,51 @@ def test_commands_do_not_read_a_table():
             reads.append(self)
             return Price, ()
 
-    shop = shop_with([Price()], lambda _: None)()
+    shop = shop_with([Price(), *range(LARGE)], lambda _: None)()
     for _ in range(5):
         run(shop)
     assert len(reads) == 1
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_the_same_change_by_the_program_keeps_the_snapshot(name):
+    start, change = CHANGES[name]
+    kind = shop_with(start(), lambda _: None)
+    shop = run(kind())
+    change(kind)
+    kind.late = [1]
+    assert list(shop.snapshot()) == [b"{}"]
+    assert list(run(shop).snapshot()) == [b"{}"]
+
+
+@pytest.mark.parametrize(
+    ("table", "add"),
+    [(list, list.append), (set, set.add), (dict.fromkeys, dict.setdefault)],
+    ids=["list", "set", "dict"],
+)
+def test_the_program_may_extend_and_replace_a_large_table(table, add):
+    kind = shop_with(table(range(LARGE)), lambda _: None)
+    shop = run(kind())
+    add(kind.extra, "tea")
+    assert list(run(shop).snapshot()) == [b"{}"]
+    kind.extra = table(range(1, LARGE))
+    assert list(run(shop).snapshot()) == [b"{}"]
+
+
+@pytest.mark.parametrize(("size", "words"), [(0, ": a command has changed"), (LARGE, "cannot tell")])
+def test_a_read_does_not_hide_the_change_of_a_command(size, words):
+    balances = defaultdict(int, dict.fromkeys(range(size), 1))
+    names = []
+    shop = run(shop_with(balances, lambda _: balances.update(dict.fromkeys(names, 100)))())
+    names.append("ann")
+    assert balances["ann"] == 0
+    with pytest.raises(UnstorableStateError, match=words):
+        run(shop).snapshot()
+
+
+def test_a_factory_of_ids_is_state_and_the_check_uses_up_none():
+    ids = count()
+    shop = shop_with(defaultdict(lambda: next(ids)), lambda shop: shop.extra["tea"])()
+    with pytest.raises(UnstorableStateError, match=r"Shop\.extra"):
+        run(shop).snapshot()
+    assert next(ids) == 1

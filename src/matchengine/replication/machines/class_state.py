@@ -2,45 +2,101 @@
 
 No snapshot holds them.  A constant table looks the same in the class, so only its use can tell the two apart.
 
-Rule of this file: a command costs the same with a table of any size.  So around commands, only the identity and the
-length of each value are compared, which shows who has changed it.  Its contents are compared for a snapshot.
+Rules of this file.  A small attribute is compared before and after commands, which shows who has changed it.  A command
+must not pay for a large table, so only its identity and length are compared then, and its contents for a snapshot.
+A difference that nobody was seen to make fails the snapshot too.
 """
 
 from __future__ import annotations
 
 import inspect
 import sys
-from collections import deque
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, get_origin
+from typing import Any, Final, get_origin
 
 from msgspec import inspect as info
 
+from matchengine.replication.machines.baselines import Baseline
 from matchengine.replication.machines.constants import is_of_program
-from matchengine.replication.machines.data_digests import digest_of, is_data
+from matchengine.replication.machines.contents import is_data
 from matchengine.replication.machines.fields import field_names
-from matchengine.replication.machines.places import CONTAINERS
 from matchengine.replication.machines.start_values import is_mutable
 
-_SIZED: Final = (*CONTAINERS, deque)
 _DECLARE: Final = "give it a type annotation in the machine, which makes it a field, or ClassVar if it is no state"
 _USE_A_FACTORY: Final = "make it with default_factory, and give no other object a reference to it"
 
 
-class _Place(NamedTuple):
-    """A value in a class, with the words for a message."""
+class _Place:
+    """Watches one value in a class."""
 
-    namespace: Mapping[str, object]
-    name: str
-    remedy: str
+    def __init__(self, namespace: Mapping[str, object], name: str, remedy: str) -> None:
+        self._namespace = namespace
+        self._name = name
+        self._remedy = remedy
+        self._baseline = Baseline(None)
+        #: While this is set the baseline stays, because the change may yet be undone.
+        self._is_changed_by_command = False
+        self._is_in_doubt = False
 
     @property
-    def value(self) -> object:
-        return self.namespace.get(self.name)
+    def _value(self) -> object:
+        return self._namespace.get(self._name)
 
-    def outline(self) -> tuple[int, int]:
-        value = self.namespace.get(self.name)
-        return id(value), len(value) if issubclass(type(value), _SIZED) else 0  # type: ignore[arg-type]
+    @property
+    def is_suspect(self) -> bool:
+        return self._is_changed_by_command or self._is_in_doubt
+
+    def accept_setting(self) -> None:
+        if not self.is_suspect or self._baseline.matches(self._value):
+            self._baseline = Baseline(self._value)
+            self._is_changed_by_command = False
+            self._is_in_doubt = False
+
+    def before_commands(self) -> None:
+        baseline = self._baseline
+        is_same_object = self._value is baseline.value
+        if (is_same_object and baseline.is_fixed) or self.is_suspect:
+            return
+        if baseline.is_large:
+            baseline.accept_length()
+            if is_same_object:
+                return
+            self._is_in_doubt = not baseline.matches(baseline.value)
+        elif is_same_object and baseline.is_current():
+            return
+        self.accept_setting()
+
+    def after_commands(self) -> None:
+        baseline = self._baseline
+        is_same_object = self._value is baseline.value
+        if (is_same_object and baseline.is_fixed) or self.is_suspect:
+            return
+        if not baseline.is_large:
+            self._is_changed_by_command = not baseline.matches(self._value)
+        elif is_same_object and isinstance(self._value, defaultdict):  # a read adds keys too
+            self._is_in_doubt = baseline.is_resized()
+        else:
+            self._is_changed_by_command = not is_same_object or baseline.is_resized()
+
+    def fault(self, label: str) -> str:
+        if not self.is_suspect and not self._baseline.is_large:
+            return ""
+        if self._baseline.is_large:
+            self.before_commands()
+        if not is_data(self._value) or self._baseline.matches(self._value):
+            self._is_changed_by_command = False
+            self._is_in_doubt = False
+            if self._baseline.has_additions:  # frees the items that the program has removed
+                self.accept_setting()
+            return ""
+        if self._is_changed_by_command:
+            return f"a command has changed {label}, which no snapshot holds; {self._remedy}"
+        self._is_in_doubt = True
+        return (
+            f"the node cannot tell whether a command or the program has changed {label}, which is too large to "
+            f"compare at each command, and which no snapshot holds; {self._remedy}"
+        )
 
 
 class ClassState:
@@ -48,14 +104,11 @@ class ClassState:
 
     def __init__(self, classes: Iterable[Any]) -> None:
         self._classes = list(dict.fromkeys(get_origin(each) or each for each in classes))
-        self._defaults = dict(place for each in self._classes for place in _mutable_defaults_of(each))
+        self._namespaces = [vars(owner) for each in self._classes for owner in _owners_of(each)]
+        self._namespace_sizes: list[int] = []
+        #: By their names in messages.
+        self._places = dict(place for each in self._classes for place in _mutable_defaults_of(each))
         self._has_begun = False
-        # All of these are by the name of a place in messages.
-        self._places: dict[str, _Place] = {}
-        self._outlines: dict[str, tuple[int, int]] = {}
-        self._start_digests: dict[str, bytes] = {}
-        self._changed_by_commands: set[str] = set()
-        self._changed_by_program: set[str] = set()
 
     def accept_settings(self) -> None:
         """Take what the program has put into its classes as constant, as when a test has replaced a table."""
@@ -63,59 +116,45 @@ class ClassState:
 
     def before_commands(self) -> None:
         """Note what the program has changed since the last commands."""
-        if self._has_begun:
-            self._note_changes(self._changed_by_program)
-        else:
-            self._begin()
+        self._find_new_places()
+        for place in self._places.values():
+            if self._has_begun:
+                place.before_commands()
+            else:  # a program may fill its tables after it has defined the class, so this waits for a command
+                place.accept_setting()
+        self._has_begun = True
 
     def after_commands(self) -> None:
         """Note what the commands have changed."""
-        self._note_changes(self._changed_by_commands)
+        self._find_new_places()
+        for place in self._places.values():
+            place.after_commands()
 
     def fault(self) -> str:
-        """A place that commands have changed, and the remedy; ``""`` if there is none."""
-        for label, place in self._present_places().items():
-            if self._is_suspect(label, place) and digest_of(place.value) != self._start_digests.get(label):
-                self._changed_by_commands.add(label)
-                return f"a command has changed {label}, which no snapshot holds; {place.remedy}"
+        """A place that commands have or may have changed, and the remedy; ``""`` if there is none."""
+        for label, place in self._places.items():
+            if (self._has_begun or place.is_suspect) and (fault := place.fault(label)):
+                return fault
         return ""
 
-    def _begin(self) -> None:
-        # A program may fill its tables after it has defined the class, so this waits for the first command.
-        places = self._present_places()
-        digests = {label: digest_of(place.value) for label, place in places.items()}
-        for label in list(self._changed_by_commands):
-            digests[label] = self._start_digests.get(label, b"")
-        self._start_digests = digests
-        self._outlines = {label: place.outline() for label, place in places.items()}
-        self._places = places
-        self._changed_by_program = set()
-        self._has_begun = True
+    def _find_new_places(self) -> None:
+        sizes = list(map(len, self._namespaces))
+        if sizes != self._namespace_sizes or not self._has_begun:
+            self._places = dict(place for each in self._classes for place in _attributes_of(each)) | self._places
+            self._namespace_sizes = sizes
 
-    def _note_changes(self, changed: set[str]) -> None:
-        for label, place in self._places.items():
-            outline = place.outline()
-            if outline != self._outlines.get(label):
-                self._outlines[label] = outline
-                changed.add(label)
 
-    def _is_suspect(self, label: str, place: _Place) -> bool:
-        if label in self._changed_by_commands:
-            return True
-        outline = place.outline()
-        is_changed_since_commands = outline != self._outlines.get(label, outline)
-        return self._has_begun and not is_changed_since_commands and label not in self._changed_by_program
-
-    def _present_places(self) -> dict[str, _Place]:
-        return dict(place for each in self._classes for place in _attributes_of(each)) | self._defaults
+def _owners_of(kind: Any) -> list[type]:
+    return [each for each in kind.__mro__ if is_of_program(each.__module__)]
 
 
 def _attributes_of(kind: Any) -> Iterator[tuple[str, _Place]]:
-    owners = [each for each in kind.__mro__ if is_of_program(each.__module__)]
+    owners = _owners_of(kind)
     declared = {*field_names(kind), *(name for each in owners for name in _class_variables_of(each))}
     for owner in owners:
         for name, value in vars(owner).copy().items():
-            if name not in declared and not name.startswith("__") and is_data(value):
+            is_method = hasattr(type(value), "__get__") and not is_data(value)
+            if name not in declared and not name.startswith("__") and not is_method:
                 yield f"the class attribute {owner.__name__}.{name}", _Place(vars(owner), name, _DECLARE)
 
 

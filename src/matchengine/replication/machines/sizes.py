@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from matchengine.replication.machines.data_digests import is_data
+from matchengine.replication.machines.contents import is_data
 from matchengine.replication.machines.fields import field_names
 from matchengine.replication.machines.places import CONTAINERS
 
