@@ -68,7 +68,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     binary.  ``feature_level`` is the initial level of a cluster that this node founds; it defaults to the newest, and a
     lower level lets older versions join.  ``quiet_share`` has no effect.
 
-    A node that stops gives the calls in flight ``stop_grace_s`` to finish, and then cancels them.
+    A node that stops gives the calls to your own services ``stop_grace_s`` to finish, and then cancels them.
 
     ``tls`` is the directory of the node's certificate (``docs/guides/security.md``).  Without it, there is no
     authentication or encryption, and the node listens beyond the loopback interface only if ``insecure`` is set.

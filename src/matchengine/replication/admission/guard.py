@@ -23,6 +23,7 @@ from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.handlers import CallContext, CallDetails, Serve, coroutine_of
 from matchengine.replication.admission.interceptors import Interceptors
+from matchengine.replication.admission.own_calls import OwnCalls, is_built_in
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.auth.method_roles import LeastRole, least_role, roles_for
@@ -79,7 +80,7 @@ class Guard:
     in ``calls``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
     methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
     certificates, and ``backlog`` learns of the calls that have a single request.  ``interceptors`` run inside of the
-    check.
+    check, and ``own_calls`` learns of the admitted calls to the program's own services.
     """
 
     def __init__(
@@ -92,7 +93,9 @@ class Guard:
         backlog: Backlog | None = None,
         *,
         interceptors: Interceptors | None = None,
+        own_calls: OwnCalls | None = None,
     ) -> None:
+        self._own_calls = own_calls or OwnCalls()
         self._interceptors = interceptors or Interceptors()
         self._backlog = backlog or Backlog()
         self._expiring = expiring
@@ -128,6 +131,8 @@ class Guard:
         behaviour = coroutine_of(handler) if least is AccessRole.NODE else self._interceptors.around(handler, method)
         if isinstance(service, OwnService):
             behaviour = service.report_failures(behaviour, method)
+        if not is_built_in(method):
+            behaviour = self._own_calls.counted(behaviour)
 
         async def serve(requests: Any, context: CallContext) -> Any:
             found = None if self._identify is None else self._identify(context)

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 import grpc
 
@@ -23,8 +23,7 @@ from matchengine.replication.admission.handlers import (
     coroutine_of,
     with_behaviour,
 )
-
-_BUILT_IN: Final = ("/matchengine.v1.", "/RaftAdmin/", "/RaftTransport/", "/grpc.health.", "/grpc.reflection.")
+from matchengine.replication.admission.own_calls import is_built_in
 
 
 class Interceptors(NamedTuple):
@@ -40,7 +39,7 @@ class Interceptors(NamedTuple):
         return _InterceptedMethod(chain, handler, method, serve).serve if chain else serve
 
     def _chain_for(self, handler: Any, method: str) -> Sequence[grpc.aio.ServerInterceptor]:
-        if not method.startswith(_BUILT_IN):
+        if not is_built_in(method):
             return (*self.tracing, *self.own)
         # Nodes call each other's built-in services, so a program's check of tokens there would stop the cluster.
         # The built-in streams last as long as their connections, so their spans would say nothing.

@@ -15,6 +15,7 @@ from matchengine.replication.admission.admission import Admission
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
 from matchengine.replication.admission.interceptors import Interceptors
+from matchengine.replication.admission.own_calls import OwnCalls
 from matchengine.replication.auth.certificate_faults import name_fault
 from matchengine.replication.auth.directory import TlsDirectory, faults_text
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, node_name
@@ -39,6 +40,8 @@ logger = logging.getLogger(__name__)
 #: How long the services answer after Raft has ended.  If the server stopped at once, gRPC would end new calls with
 #: CANCELLED, after which clients do not try another node.
 _FAREWELL_S: Final = 0.1
+#: The time for the last responses to be sent, once the program's own handlers have returned.
+_LAST_RESPONSES_S: Final = 0.5
 
 
 class Endpoint(Protocol):
@@ -68,6 +71,7 @@ class Host:
     ) -> None:
         self._config, self._add_services = config, add_services
         self._server_settings = server_settings
+        self._own_calls = OwnCalls()
         self.tls = open_tls(config, has_clients=isinstance(machine, SessionMachine))
         self.group = Group(config, machine, self.tls, self._group_stopped, clock=clock, read_floor=read_floor)
         self.admission = Admission(config, self.group.read_index)
@@ -140,8 +144,16 @@ class Host:
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
         interceptors = Interceptors(tracing_interceptors(), self._server_settings.interceptors)
-        calls = admission.connections.calls
-        guard = Guard(identify, admission.calls, calls, observe, expiring, group.backlog, interceptors=interceptors)
+        guard = Guard(
+            identify,
+            admission.calls,
+            admission.connections.calls,
+            observe,
+            expiring,
+            group.backlog,
+            interceptors=interceptors,
+            own_calls=self._own_calls,
+        )
         self.run_until_stopped(guard.enforce_deadlines())
         services = services_of(self._server, guard)
         group.backend.add_to(services)
@@ -223,13 +235,26 @@ class Host:
             await asyncio.sleep(max(linger_s, _FAREWELL_S))
         for endpoint in self._endpoints:
             await self._release(endpoint.stop())
-        await self._release(self._server.stop(grace=self._config.stop_grace_s))
+        await self._release(self._stop_server())
         await self._release(self.group.close())
         self._cancel_tasks()  # those of a start that was still in progress
         note_closed_endpoint()
         if self._trial is not None and self._failure is None:
             await self._release(self._trial.try_after_stop())
         self._stopped.set()
+
+    async def _stop_server(self) -> None:
+        shortening = asyncio.create_task(self._shorten_grace())
+        try:
+            await self._server.stop(self._config.stop_grace_s)
+        finally:
+            shortening.cancel()
+
+    async def _shorten_grace(self) -> None:
+        """Built-in streams, such as health checks, never end by themselves, and would use up the whole grace."""
+        if self._config.stop_grace_s > _LAST_RESPONSES_S:
+            await self._own_calls.wait_ended()
+            await self._server.stop(_LAST_RESPONSES_S)  # gRPC applies the shortest grace of several
 
     def _cancel_tasks(self) -> None:
         for task in self._tasks:
