@@ -7,14 +7,11 @@ import subprocess
 import sys
 
 import everyday_machines
-import grpc
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get, must
 
 from git_history import RELEASES, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from missing import require_packages
 from protos import generate
 from tiers import nightly_but_last
@@ -99,16 +96,10 @@ def test_the_bank_and_its_teller(examples, tmp_path):
         source = (examples / "bank" / name).read_text()
         (tmp_path / name).write_text(re.sub(r"127\.0\.0\.1:700(\d)", lambda port: free[port[1]], source))
     with (tmp_path / "reports").open("ab") as reports, Exchange(tmp_path) as exchange:
-        nodes = [exchange.start(name, program=[sys.executable, "bank.py"], stdout=reports) for name in "abc"]
-        # A new cluster refuses request ids until its first leader has set the feature level.
-        exchange.until(lambda: has_feature_level(free["1"]), nodes[0])
+        for name in "abc":
+            exchange.start(name, program=[sys.executable, "bank.py"], stdout=reports)
         assert run(tmp_path / "teller.py").stdout == "alice has 1000 cents\n"
     assert "leads, and the bank holds" in (tmp_path / "reports").read_text()
-
-
-def has_feature_level(address):
-    with grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]) as channel:
-        return ClusterStub(channel).Status(StatusRequest(), timeout=TIMEOUT_S).active_levels.library > 0
 
 
 def ports_of(addresses):

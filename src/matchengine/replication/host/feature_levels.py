@@ -109,6 +109,11 @@ class FeatureLevels:
             self._beginning = self._node.propose_envelope(_raising(self._begin_at))
             self._beginning.add_done_callback(self._tell_begun)
 
+    async def wait_begun(self) -> None:
+        """Wait for the outcome of :meth:`begin`.  Until then, the levels look like those of an old cluster."""
+        if self._beginning is not None:
+            await asyncio.wait([self._beginning])
+
     def _tell_begun(self, raising: asyncio.Future[Outcome]) -> None:
         error = None if raising.cancelled() else raising.exception()
         if error is None:
@@ -187,8 +192,7 @@ class FeatureLevels:
 
     async def _require_able(self, change: ChangeMembership) -> None:
         """Raise RefusedError for a node with another cluster, too low a level or other classes, unless it is silent."""
-        if self._beginning is not None:
-            await asyncio.wait([self._beginning])  # before it is applied, the levels look like those of an old cluster
+        await self.wait_begun()
         active = self.active
         if active is None or active == Levels() or not self._node.is_leader:
             return

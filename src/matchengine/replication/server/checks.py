@@ -47,13 +47,14 @@ async def require_level(node: RaftNode, what: str, *, library: int = 0, machine:
     """Raise RefusedError unless the cluster has reached these levels; ``what`` names the feature in the message.
 
     A follower may know an outdated level, so it raises NotLeaderError instead, and the client asks the leader.  A new
-    leader applies its log before it decides.
+    leader applies its log before it decides, and a founder sets the first levels.
     """
     needed, active = Levels(library, machine), node.feature_levels.active
     if active is not None and active.covers(needed):
         return
     if active is None:
         raise RefusedError(f"{what}: this cluster has no feature levels, because its commands carry no client sessions")
+    await node.feature_levels.wait_begun()
     if not node.is_leader:
         raise NotLeaderError(node.leader_id, node.leader_address)
     await node.read_index()
