@@ -80,6 +80,10 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
     ) -> None:
         super().__init__(machine.Client(addresses, name=name, timeout_s=timeout_s, window=window, tls=tls))
 
+    def apply(self, command: bytes, *, request_id: str | None = None) -> bytes:
+        """See :meth:`matchengine.Client.apply`."""
+        return self.run(self._client.apply(command, request_id=request_id))
+
     query = _blocking(machine.Client.query)
     watch = _iterating(machine.Client.watch)
 
@@ -109,9 +113,9 @@ class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
         """See :meth:`matchengine.MachineClient.renew_session`."""
         self.run(self._client.renew_session())
 
-    def apply(self, command: C) -> R:
+    def apply(self, command: C, *, request_id: str | None = None) -> R:
         """See :meth:`matchengine.MachineClient.apply`."""
-        return self.run(self._client.apply(command))
+        return self.run(self._client.apply(command, request_id=request_id))
 
     def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """See :meth:`matchengine.MachineClient.query`."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
+from contextlib import aclosing
 from types import TracebackType
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, cast, overload
 
@@ -17,15 +18,19 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine, require_machine
+from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.host.feature_levels import Upgrade
 from matchengine.replication.host.raft_node import AddServices, RaftNode
 from matchengine.replication.host.run_node import run_node
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index
-from matchengine.replication.server import machine_services, serve
-from matchengine.replication.server.own_commands import OwnCommands
+from matchengine.replication.server import serve
+from matchengine.replication.server.checks import strict
+from matchengine.replication.server.machine import MachineService, accept_any
 from matchengine.replication.server.own_services import own_services
+from matchengine.replication.server.own_watch import OwnWatch
+from matchengine.replication.server.sessions import add_sessions
 from matchengine.replication.sessions import SessionMachine
 from matchengine.util.interruptible import is_on, run_on
 
@@ -73,7 +78,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
             if not callable(cast("object", each)):
                 raise TypeError(f"services: {type(each).__name__} is not a function; pass a servicer to add_service")
         self._machine = machine
-        self._services = [machine_services, *services]
+        self._services: list[AddServices] = [self._add_machine, *services]
         self._raft = RaftNode(
             config,
             SessionMachine(machine),
@@ -81,9 +86,15 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
             interceptors=interceptors,
             server_options=server_options,
         )
-        self._commands = OwnCommands(self._raft)
+        self._machine_service = MachineService(self._raft, accept_any)
+        self._commands = self._machine_service.own_commands
+        self._forwarder = Forwarder(self._raft, self._commands)
         #: The event loop in which it was started.
         self._loop: asyncio.AbstractEventLoop | None = None
+
+    def _add_machine(self, node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+        checked = strict(server)
+        return (*add_sessions(node, checked), *self._machine_service.add_to(checked))
 
     def _add_services(self, node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         return serve(*self._services)(node, server)
@@ -195,8 +206,24 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
             raise RefusedError(f"add_service: node {self.config.id} has started already; add services before that")
         self._services.append(own_services(servicer, role))
 
-    def apply(self: Node[Machine[C, R]], command: C, *, request_id: str | None = None) -> Coroutine[Any, Any, R]:
-        """Execute one command on this node, which must be the leader.  Await the result.
+    @overload
+    def apply(
+        self: Node[Machine[C, R]], command: C, *, request_id: str | None = None, forward: bool = False
+    ) -> Coroutine[Any, Any, R]: ...
+
+    @overload
+    def apply(
+        self, command: bytes, *, request_id: str | None = None, forward: bool = False
+    ) -> Coroutine[Any, Any, bytes]: ...
+
+    def apply(
+        self, command: object, *, request_id: str | None = None, forward: bool = False
+    ) -> Coroutine[Any, Any, Any]:
+        """Execute one command and await the result.  Both are bytes unless the machine is a ``Machine``.
+
+        This node must be the leader.  With ``forward``, any node will do: it passes the command on to the leader, with
+        its id and its caller's identity, and keeps trying for 10 s.  A leader's job should not forward, because a
+        deposed leader's commands would then take effect.
 
         A command with a ``request_id`` is executed once, however often and on whichever leader it is applied: a
         repetition within 60 s gets the first result or rejection.  With ``tls``, each caller has ids of its own.
@@ -207,7 +234,12 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         """
         # Checked before the coroutine is made: a plain handler would drop it, and answer as if it had been executed.
         self._require_loop("apply")
-        return self._commands.apply(command, request_id)
+        return self._apply(command, request_id, forward=forward)
+
+    async def _apply(self, command: object, request_id: str | None, *, forward: bool) -> Any:
+        request = self._commands.request_for(command, request_id)
+        executor = self._forwarder if forward else self._commands
+        return self._commands.result_in(await executor.execute(request))
 
     def query(
         self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
@@ -220,10 +252,37 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         self._require_loop("query")
         return self._commands.query(method, *args, **kwargs)
 
-    def apply_blocking(self: Node[Machine[C, R]], command: C, *, request_id: str | None = None) -> R:
+    async def watch(
+        self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncGenerator[T]:
+        """Yield a query's result now and whenever it changes: ``async for cents in node.watch(Bank.balance, "bob")``.
+
+        It works on any node, across elections, and without a session.  Results may be skipped, but an older one never
+        follows a newer one.  The watch counts as a subscription of the handler's caller.
+
+        Raises NotLeaderError after 10 s without a leader, StoppedError when the node stops, and BusyError above the
+        quota.  A query's ValueError becomes InvalidArgumentError, and any other exception RefusedError.
+        """
+        if not is_on(self._running_loop()):
+            raise RefusedError("watch: this is not the node's event loop; make the handler `async def`")
+        request, result_in = self._commands.codec.ask(method, *args, **kwargs)
+        watch = OwnWatch(self._raft, self._machine_service.watches, TIMEOUT_S)
+        async with aclosing(watch.answers(request)) as answers:
+            async for answer in answers:
+                yield result_in(answer)
+
+    @overload
+    def apply_blocking(
+        self: Node[Machine[C, R]], command: C, *, request_id: str | None = None, forward: bool = False
+    ) -> R: ...
+
+    @overload
+    def apply_blocking(self, command: bytes, *, request_id: str | None = None, forward: bool = False) -> bytes: ...
+
+    def apply_blocking(self, command: object, *, request_id: str | None = None, forward: bool = False) -> Any:
         """Work like :meth:`apply` in a plain handler, or on any other thread than the node's."""
         loop = self._loop_for_blocking("apply")
-        return cast("R", run_on(loop, self._commands.apply(command, request_id)).result())
+        return run_on(loop, self._apply(command, request_id, forward=forward)).result()
 
     def query_blocking(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Work like :meth:`query` in a plain handler, or on any other thread than the node's."""

@@ -162,6 +162,32 @@ class ApplyResponse(_message.Message):
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
+class ExecuteRequest(_message.Message):
+    __slots__ = ("command", "request_id", "normal_form")
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    NORMAL_FORM_FIELD_NUMBER: _ClassVar[int]
+    command: bytes
+    request_id: str
+    normal_form: bytes
+    def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ...) -> None: ...
+
+class ExecuteResponse(_message.Message):
+    __slots__ = ("answer",)
+    ANSWER_FIELD_NUMBER: _ClassVar[int]
+    answer: bytes
+    def __init__(self, answer: _Optional[bytes] = ...) -> None: ...
+
+class ForwardRequest(_message.Message):
+    __slots__ = ("request", "caller", "client")
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    CALLER_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    request: ExecuteRequest
+    caller: str
+    client: str
+    def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ...) -> None: ...
+
 class QueryRequest(_message.Message):
     __slots__ = ("query",)
     QUERY_FIELD_NUMBER: _ClassVar[int]

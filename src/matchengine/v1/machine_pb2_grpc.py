@@ -275,6 +275,16 @@ class MachineStub:
                 request_serializer=matchengine_dot_v1_dot_machine__pb2.ApplyRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_machine__pb2.ApplyResponse.FromString,
                 _registered_method=True)
+        self.Execute = channel.unary_unary(
+                '/matchengine.v1.Machine/Execute',
+                request_serializer=matchengine_dot_v1_dot_machine__pb2.ExecuteRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.FromString,
+                _registered_method=True)
+        self.Forward = channel.unary_unary(
+                '/matchengine.v1.Machine/Forward',
+                request_serializer=matchengine_dot_v1_dot_machine__pb2.ForwardRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.FromString,
+                _registered_method=True)
         self.Query = channel.unary_unary(
                 '/matchengine.v1.Machine/Query',
                 request_serializer=matchengine_dot_v1_dot_machine__pb2.QueryRequest.SerializeToString,
@@ -331,6 +341,20 @@ class MachineServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Execute(self, request, context):
+        """Leader only: a command with a request id instead of a session. A retry within 60 s gets the first answer.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Forward(self, request, context):
+        """Only between nodes: a follower passes a command of its own program on to the leader.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Query(self, request, context):
         """Linearizable, on any node.
         """
@@ -358,6 +382,16 @@ def add_MachineServicer_to_server(servicer, server):
                     servicer.ApplyStream,
                     request_deserializer=matchengine_dot_v1_dot_machine__pb2.ApplyRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_machine__pb2.ApplyResponse.SerializeToString,
+            ),
+            'Execute': grpc.unary_unary_rpc_method_handler(
+                    servicer.Execute,
+                    request_deserializer=matchengine_dot_v1_dot_machine__pb2.ExecuteRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.SerializeToString,
+            ),
+            'Forward': grpc.unary_unary_rpc_method_handler(
+                    servicer.Forward,
+                    request_deserializer=matchengine_dot_v1_dot_machine__pb2.ForwardRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.SerializeToString,
             ),
             'Query': grpc.unary_unary_rpc_method_handler(
                     servicer.Query,
@@ -448,6 +482,60 @@ class Machine:
             '/matchengine.v1.Machine/ApplyStream',
             matchengine_dot_v1_dot_machine__pb2.ApplyRequest.SerializeToString,
             matchengine_dot_v1_dot_machine__pb2.ApplyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Execute(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Machine/Execute',
+            matchengine_dot_v1_dot_machine__pb2.ExecuteRequest.SerializeToString,
+            matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Forward(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Machine/Forward',
+            matchengine_dot_v1_dot_machine__pb2.ForwardRequest.SerializeToString,
+            matchengine_dot_v1_dot_machine__pb2.ExecuteResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -54,7 +54,12 @@ FUNDER = {
     "matchengine.v1.OrderEntry": {"Fund", "FundWithOptions", "Bust", "Stream"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
-NODE_ONLY = ("/RaftTransport/", "/matchengine.v1.Peer/", "/matchengine.v1.Quiescence/")
+NODE_ONLY = (
+    "/RaftTransport/",
+    "/matchengine.v1.Peer/",
+    "/matchengine.v1.Quiescence/",
+    "/matchengine.v1.Machine/Forward",
+)
 #: HashiCorp's process serves these itself, so there they are not hollow.
 TRANSPORT = {
     f"/RaftTransport/{method.name}": SimpleNamespace(
@@ -198,7 +203,7 @@ def is_open_to(role, path):
 
 async def test_without_an_exchange_traders_send_commands_to_the_machine(certificates, nodes, monkeypatch):
     codes = await called(machine_services, certificates, nodes, monkeypatch, ("ours/vera", "ours/tom"))
-    for path in ("/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"):
+    for path in (f"/matchengine.v1.Machine/{name}" for name in ("Apply", "ApplyStream", "Execute")):
         assert (codes["ours/vera"][path], codes["ours/tom"][path]) == (DENIED, grpc.StatusCode.OK)
 
 

@@ -77,7 +77,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _EITHER: "Wallet",
         _ADMIN: "ListContract SetRates SetExempt Positions",
     },
-    "matchengine.v1.Machine": {_VIEWER: "Query Watch", _TRADER: "Apply ApplyStream"},
+    "matchengine.v1.Machine": {_VIEWER: "Query Watch", _TRADER: "Apply ApplyStream Execute", _NODE: "Forward"},
     # Each read on the stream needs the role of its own method.
     "matchengine.v1.Reads": {_VIEWER: "Stream"},
     "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
@@ -117,7 +117,7 @@ _READS: Final = {
 READS: Final = frozenset(f"/matchengine.v1.{each}/{name}" for each, names in _READS.items() for name in names.split())
 
 #: The way around OrderEntry: the exchange also takes bytes that create and rule instruments.
-_RAW: Final = frozenset({"/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"})
+_RAW: Final = frozenset(f"/matchengine.v1.Machine/{name}" for name in ("Apply", "ApplyStream", "Execute"))
 
 
 def least_role(method: str, services: Collection[str], otherwise: AccessRole = _ADMIN) -> LeastRole:

@@ -15,8 +15,11 @@ from matchengine.replication.client.contracts import PROBE_S
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.single_commands import error_of, until_answered
 from matchengine.replication.client.watches import ClientWatches
+from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.machines.machine import Machine, codec_of
+from matchengine.replication.machines.ordering import sorted_json
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub
@@ -133,6 +136,16 @@ class Client(SessionClient[bytes, bytes]):
         if len(command) > MAX_COMMAND_BYTES:
             raise RefusedError(f"command: {len(command)} bytes are above the limit of {MAX_COMMAND_BYTES}; split it")
 
+    async def apply(self, command: bytes, *, request_id: str | None = None) -> bytes:
+        """Execute one command exactly once, and return the machine's answer.
+
+        Raises UnknownOutcomeError on a timeout; the command may still take effect.  For ``request_id`` see
+        :meth:`MachineClient.apply`.
+        """
+        if request_id is None:
+            return await super().apply(command)
+        return await _apply_with_id(self, command, request_id)
+
     async def query(self, request: bytes) -> bytes:
         """Run a linearizable query on any node, and return the machine's answer.
 
@@ -161,6 +174,24 @@ class Client(SessionClient[bytes, bytes]):
         async with aclosing(self._watches.watch(request, reads, lambda: self.session.leader)) as answers:
             async for answer in answers:
                 yield answer
+
+
+async def _apply_with_id(client: Client, command: bytes, request_id: str, normal_form: bytes = b"") -> bytes:
+    client.check(command)
+    check_request_id(request_id)
+    request = pb.ExecuteRequest(command=command, request_id=request_id, normal_form=normal_form)
+
+    async def execute(leader: str) -> bytes:
+        response: pb.ExecuteResponse = await MachineStub(client.channels.get(leader)).Execute(request)
+        return response.answer
+
+    async def attempt() -> bytes:
+        try:
+            return await client.session.call_leader(execute)
+        except grpc.aio.AioRpcError as error:
+            raise error_of(error) from error
+
+    return await until_answered(attempt, client.timeout_s, has_id=True)
 
 
 class MachineClient(Generic[C, R]):
@@ -211,14 +242,22 @@ class MachineClient(Generic[C, R]):
         """
         self._client.session.renew()
 
-    async def apply(self, command: C) -> R:
+    async def apply(self, command: C, *, request_id: str | None = None) -> R:
         """Execute one command exactly once, and return its result.
+
+        With a ``request_id``, a repetition within 60 s gets the first result, also through another client; see
+        :meth:`matchengine.Node.apply`.  Concurrent commands with ids are executed in any order.
 
         Raises RejectedError if the machine rejects the command, RefusedError if it is too large, and TypeError if it is
         not a command of this machine.  Raises UnknownOutcomeError on a timeout (the command may still take effect), and
         MachineError if the command was executed but its result does not have the declared type.
         """
-        return self._codec.result_in(await self._client.apply(self._codec.encode(command)))
+        payload = self._codec.encode(command)
+        if request_id is None:
+            answer = await self._client.apply(payload)
+        else:
+            answer = await _apply_with_id(self._client, payload, request_id, sorted_json(command))
+        return self._codec.result_in(answer)
 
     async def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a linearizable query on any node and return its result: ``await client.query(Store.get, "key")``.

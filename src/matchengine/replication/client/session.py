@@ -36,7 +36,7 @@ from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, Com
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import no_leader, parse_addresses
+from matchengine.replication.client.leader_finder import cancellation_check, no_leader, parse_addresses
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
@@ -253,6 +253,26 @@ class ClientSession(Generic[C, A]):
                 successor = failure(error).hint
             self.driver.moved_from(leader, successor)
             leader = successor
+
+    async def call_leader(self, call: Callable[[str], Awaitable[T]]) -> T:
+        """Wait for room in the window and for a leader, and make one ``call`` with the leader's address.
+
+        The call takes no sequence, so others may overtake it.  Raises the errors of gRPC and of :meth:`submit`.
+        """
+        self.require_open()
+        check_cancelled = cancellation_check()
+        async with self._room:
+            await self._until_connected()
+            leader = self.leader
+            try:
+                return await self._calls.while_leading(leader, call(leader))
+            except grpc.aio.AioRpcError as error:
+                if error.code() is grpc.StatusCode.UNAVAILABLE:
+                    self.driver.moved_from(leader, failure(error).hint)
+                raise
+            except asyncio.CancelledError:
+                check_cancelled()  # otherwise gRPC has cancelled the call of a closed channel
+                raise StoppedError("the client was closed") from None
 
     def renew(self) -> None:
         """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""

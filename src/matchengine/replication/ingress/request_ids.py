@@ -21,12 +21,17 @@ _PRIVATE: Final = b"\xffown"
 _IDENTITY_BYTES: Final = 3
 
 
-def key_name(owner: str, request_id: object) -> bytes:
-    """The name of the idempotency key for an id of this owner; raises TypeError or InvalidArgumentError."""
+def check_request_id(request_id: object) -> None:
+    """Raise TypeError or InvalidArgumentError for what cannot be an id."""
     if not isinstance(request_id, str):
         raise TypeError(f"request_id: {type(request_id).__name__} is not str")
     if not request_id:
         raise InvalidArgumentError("request_id: '' is empty; give each request an id of its own, such as a UUID")
+
+
+def key_name(owner: str, request_id: object) -> bytes:
+    """The name of the idempotency key for an id of this owner; raises TypeError or InvalidArgumentError."""
+    check_request_id(request_id)
     # No owner contains a line break.
     return blake2b(f"{owner}\n{request_id}".encode(), digest_size=KEY_BYTES).digest()
 

@@ -11,9 +11,12 @@ import grpc
 from msgspec.structs import replace
 
 from matchengine.errors import RefusedError
+from matchengine.replication.admission.caller import CALLER, CLIENT
+from matchengine.replication.auth.identity import is_client
 from matchengine.replication.contracts.state_machine import Queryable
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
+from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
@@ -21,6 +24,7 @@ from matchengine.replication.ingress.watches import Update, Watches
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.server.checks import check_numbering, require_at_most
 from matchengine.replication.server.errors import streaming, unary
+from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
@@ -108,9 +112,18 @@ class MachineService(MachineServicer):
         self._context = sessions_of(node).context
         self._is_queryable = isinstance(self._inner, Queryable)  # once, because it takes as long as a small query
         self._commands = _Commands(node, check)
+        self._check = check
+        self.own_commands = OwnCommands(node)
         self.watches = Watches(
             node.group, lambda query: self._response(query).answer, asyncio.sleep, asyncio.Event, self._version
         )
+
+    def add_to(self, server: grpc.aio.Server) -> Sequence[str]:
+        """Serve on ``server`` until the node stops; returns the service's name."""
+        add_MachineServicer_to_server(self, server)
+        for work in (self.watches.publish(), self.watches.confirm(), run_timers(self._node)):
+            self._node.run_until_stopped(work)
+        return (SERVICE,)
 
     @unary
     async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
@@ -124,6 +137,26 @@ class MachineService(MachineServicer):
     ) -> None:
         """Execute commands in order, many in flight."""
         await answer_stream(self._commands, context)
+
+    @unary
+    async def Execute(self, request: machine_pb2.ExecuteRequest) -> machine_pb2.ExecuteResponse:
+        """Execute a client's command once for its request id."""
+        check_request_id(request.request_id)
+        require_at_most("normal_form", len(request.normal_form), MAX_COMMAND_BYTES, "bytes")
+        self._check(request.command)
+        identity = CALLER.get()
+        if not is_client(identity):
+            CALLER.set("")  # a repetition may come from the client of another node, or from Node.apply
+        # A machine may grant rights by the session's name, so a client must not get the session of the nodes.
+        return machine_pb2.ExecuteResponse(answer=await self.own_commands.execute(request, identity))
+
+    @unary
+    async def Forward(self, forwarded: machine_pb2.ForwardRequest) -> machine_pb2.ExecuteResponse:
+        """Execute the command of a follower's program as if its caller had called this node."""
+        self._check(forwarded.request.command)
+        CALLER.set(forwarded.caller)
+        CLIENT.set(forwarded.client)
+        return machine_pb2.ExecuteResponse(answer=await self.own_commands.execute(forwarded.request))
 
     @unary
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:
@@ -180,10 +213,6 @@ def machine_group(check: CommandCheck = accept_any) -> AddServices:
     """
 
     def add_machine(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-        service = MachineService(node, check)
-        add_MachineServicer_to_server(service, server)
-        for work in (service.watches.publish(), service.watches.confirm(), run_timers(node)):
-            node.run_until_stopped(work)
-        return (SERVICE,)
+        return MachineService(node, check).add_to(server)
 
     return add_machine

@@ -1,4 +1,4 @@
-"""The session in which a leader executes the commands of its own program.
+"""A session in which a leader executes commands that come without one, such as those of its own program.
 
 Rules of this file.  No sequence is sent twice, so each command acknowledges all before it, and a command that the
 session refuses was not executed.  A session serves one term, and no longer than until a command fails, because the
@@ -29,15 +29,16 @@ from matchengine.util.shielding import shield
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
 
-#: The name of the session, which a machine finds in ``entry.client``.
+#: The name of the session of the node's own program, which a machine finds in ``entry.client``.
 CLIENT_NAME: Final = "node"
 
 
 class OwnSession:
-    """One session at a time, for ``node``."""
+    """One session at a time, which ``node`` opens under ``name``."""
 
-    def __init__(self, node: RaftNode) -> None:
+    def __init__(self, node: RaftNode, name: str = CLIENT_NAME) -> None:
         self._node = node
+        self._name = name
         self._machine = sessions_of(node)
         self._opening = asyncio.Lock()
         self._id = 0
@@ -65,7 +66,7 @@ class OwnSession:
         if self._id:
             await self._node.propose_envelope(close_envelope(self._id))
             self._id = 0
-        outcome = await self._node.propose_envelope(open_envelope(CLIENT_NAME, draw_session_id()))
+        outcome = await self._node.propose_envelope(open_envelope(self._name, draw_session_id()))
         opened = decode_answer(outcome.result)
         if opened.status is not SESSION_OK:
             raise BusyError("too many sessions are open (`matchengine session list`); nothing was executed")

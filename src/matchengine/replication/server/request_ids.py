@@ -40,12 +40,11 @@ _REPAIR_ABOVE: Final = 0.25
 
 
 class RequestIds:
-    """Executes commands with ids in the ``session`` of ``node``."""
+    """Executes commands with ids in the sessions of ``node``."""
 
-    def __init__(self, node: RaftNode, session: OwnSession) -> None:
+    def __init__(self, node: RaftNode) -> None:
         self._node = node
         self._machine = sessions_of(node)
-        self._session = session
         #: By the names of their keys.
         self._in_flight: dict[bytes, asyncio.Task[SessionAnswer]] = {}
         self._shares = IdShares(self._machine)
@@ -55,13 +54,13 @@ class RequestIds:
         #: A repair of time makes the forgotten keys look recent.  This ``forgotten_ns`` is known to be harmless.
         self._repaired_forgotten_ns = 0
 
-    async def execute(self, request_id: str, payload: bytes, normal_form: bytes) -> SessionAnswer:
+    async def execute(self, session: OwnSession, request_id: str, payload: bytes, normal_form: bytes) -> SessionAnswer:
         """The first answer to the caller's command with this id.  Equal commands have the same ``normal_form``."""
         name = key_name(caller_identity(), request_id)
         while (earlier := self._in_flight.get(name)) is not None:
             await asyncio.wait([earlier])
         # A task, because the command stays in flight if its caller gives up.
-        task = asyncio.create_task(self._execute_once(request_id, name, payload, normal_form))
+        task = asyncio.create_task(self._execute_once(session, request_id, name, payload, normal_form))
         self._in_flight[name] = task
         task.add_done_callback(lambda _: self._end(name))
         await asyncio.wait([task])
@@ -72,13 +71,15 @@ class RequestIds:
         if not task.cancelled():
             task.exception()  # otherwise asyncio complains if the caller has given up
 
-    async def _execute_once(self, request_id: str, name: bytes, payload: bytes, normal_form: bytes) -> SessionAnswer:
+    async def _execute_once(
+        self, session: OwnSession, request_id: str, name: bytes, payload: bytes, normal_form: bytes
+    ) -> SessionAnswer:
         await require_level(self._node, "request_id", library=KEYED_COMMANDS)
         caller = caller_identity() or CLIENT.get()
         async with self._turns.setdefault(caller, asyncio.Lock()):
             while True:
                 await self._repair_time()
-                await self._session.open()
+                await session.open()
                 first = self._machine.first_answer(name)
                 if first is not None:
                     return self._repeated(request_id, first, normal_form)
@@ -88,7 +89,7 @@ class RequestIds:
                     break
                 await self._shares.wait_for_release()
         try:
-            return await self._session.execute(payload, new_key(self._node, name, checksum_of(normal_form)))
+            return await session.execute(payload, new_key(self._node, name, checksum_of(normal_form)))
         finally:
             self._shares.release(name)
 

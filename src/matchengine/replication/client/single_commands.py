@@ -1,0 +1,85 @@
+"""Commands that go to the leader by a call of their own: those with a request id, and those that a follower forwards.
+
+Rules of this file.  A command that may have been executed is repeated only if it has a request id.  From then on, no
+error says that it was not executed, unless the leader has looked the id up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+import grpc
+
+from matchengine.errors import (
+    BusyError,
+    MatchEngineError,
+    NodeTooOldError,
+    NotLeaderError,
+    RejectedError,
+    UnknownOutcomeError,
+)
+from matchengine.replication.client.grpc_calls import failure, failure_text
+from matchengine.replication.client.leader_finder import cancellation_check, pause
+from matchengine.replication.client.refusals import refusal
+from matchengine.replication.contracts.failures import FailureReason, read_reason
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
+
+#: The pause between two attempts doubles up to about a third of a second.
+_MAX_PAUSE_FACTOR: Final = 16
+_ERRORS: Final[dict[FailureReason | None, type[MatchEngineError]]] = {
+    FailureReason.BUSY: BusyError,
+    FailureReason.INVALID: InvalidArgumentError,
+    FailureReason.REJECTED: RejectedError,
+    FailureReason.TOO_LARGE: TooLargeError,
+}
+
+
+async def until_answered(attempt: Callable[[], Awaitable[bytes]], timeout_s: float, *, has_id: bool) -> bytes:
+    """The answer of ``attempt()``, which is repeated for ``timeout_s`` while that is safe and may help."""
+    deadline_s = asyncio.get_running_loop().time() + timeout_s
+    check_cancelled = cancellation_check()
+    may_be_executed = False
+    pause_factor = 1
+    while True:
+        try:
+            return await _by(deadline_s, attempt())
+        except (InvalidArgumentError, TooLargeError):
+            raise
+        except MatchEngineError as error:
+            check_cancelled()
+            is_unknown = isinstance(error, UnknownOutcomeError)
+            may_repeat = has_id if is_unknown else isinstance(error, NotLeaderError | BusyError)
+            if may_repeat:
+                await pause(pause_factor)
+            if not may_repeat or asyncio.get_running_loop().time() >= deadline_s:
+                if may_be_executed and not is_unknown:
+                    raise UnknownOutcomeError("the command may have taken effect; repeat it with its id") from error
+                raise
+            may_be_executed |= is_unknown
+        pause_factor = min(2 * pause_factor, _MAX_PAUSE_FACTOR)
+
+
+async def _by(deadline_s: float, answer: Awaitable[bytes]) -> bytes:
+    try:
+        async with asyncio.timeout_at(deadline_s):
+            return await answer
+    except TimeoutError:
+        raise UnknownOutcomeError("no leader has answered in time; the command may still take effect") from None
+
+
+def error_of(error: grpc.aio.AioRpcError) -> MatchEngineError:
+    """The error for a command whose call to the leader has failed."""
+    text = failure_text("the leader", error)
+    reason = read_reason(error.trailing_metadata())
+    if reason in _ERRORS:
+        return _ERRORS[reason](text)
+    if error.code() is grpc.StatusCode.UNIMPLEMENTED and reason is None:
+        return NodeTooOldError("request_id: the leader is too old to take one from a client; upgrade it")
+    failed = failure(error)
+    if failed.is_refusal:
+        return NotLeaderError(why=f"the last known leader says: {text}")
+    if failed.may_retry:
+        return UnknownOutcomeError(f"{text}; the command may still take effect")
+    return refusal(error)
