@@ -63,7 +63,14 @@ from matchengine.replication.sessions.envelopes import (
     expanded_size,
 )
 from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
-from matchengine.replication.sessions.keyed import KEYED, FirstAnswer, FirstAnswers, IdempotencyKey, KeptAnswer, split_key
+from matchengine.replication.sessions.keyed import (
+    KEYED,
+    FirstAnswer,
+    FirstAnswers,
+    IdempotencyKey,
+    KeptAnswer,
+    split_key,
+)
 from matchengine.replication.sessions.request_table import (
     TABLED,
     RequestTable,
