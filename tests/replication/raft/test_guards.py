@@ -137,3 +137,16 @@ def test_for_a_follower_that_is_silent_for_an_election_timeout_nothing_stays() -
         bench.accept("n2")
     bench.raft.step(SnapshotTaken(snapshot(bench.status.applied_index, 2)))
     assert bench.status.first_index == bench.status.applied_index + 1
+
+
+def test_a_server_at_a_new_address_is_not_credited_with_what_the_old_one_held() -> None:
+    """The process at the new address may have an empty log."""
+    bench = Bench().lead()
+    bench.auto_write = False
+    command = bench.propose(Command(b"x"))
+    bench.accept("n2")
+    bench.propose(ChangeMembership(ChangeKind.ADD_VOTER, "n2", "elsewhere:1"))
+    bench.written()
+    assert bench.status.commit_index < command.index
+    bench.accept("n3")
+    assert bench.status.commit_index >= command.index

@@ -111,6 +111,16 @@ def test_truncation_takes_durability_back() -> None:
     assert (log.last_index, log.last_term, log.durable) == (1, 1, 1)
 
 
+def test_a_commit_is_never_taken_back() -> None:
+    log = log_of(1, 1, 1)
+    log.commit_to(2)
+    with pytest.raises(AssertionError, match="cannot drop entry 2, as entries up to 2 are committed"):
+        log.truncate_from(2)
+    with pytest.raises(AssertionError, match="cannot fall from 2 to 1"):
+        log.commit_to(1)
+    assert (log.commit, log.last_index) == (2, 3)
+
+
 # --- writes -------------------------------------------------------------------------------
 
 

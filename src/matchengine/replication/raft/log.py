@@ -161,6 +161,7 @@ class RaftLog:
 
     def truncate_from(self, index: Index) -> None:
         """Drop ``index``, which is not committed, and all after it."""
+        assert index > self.commit, f"log: cannot drop entry {index}, as entries up to {self.commit} are committed"
         del self._entries[index - self._base - 1 :]
         del self._sums[index - self._base :]
         self.last_index = index - 1
@@ -217,6 +218,7 @@ class RaftLog:
 
     def commit_to(self, index: Index) -> int:
         """Commit up to ``index``; returns the payload bytes of the newly committed entries."""
+        assert index >= self.commit, f"log: the commit index cannot fall from {self.commit} to {index}"
         size = self.size(self.commit, index)
         self.commit = index
         self.unapplied_bytes += size
