@@ -134,6 +134,14 @@ groups:
           summary: "{{ $labels.instance }} leads, but an exception has ended its job"
           action: The node's log has the exception. Transfer leadership to start the job again, and pass restart=True to on_leadership.
 
+      - alert: MatchengineLeaderJobKeepsFailing
+        expr: increase(matchengine_leader_job_restarts_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has to start its leader's job again and again"
+          action: The node's log has the exceptions.
+
       - alert: MatchengineFailures
         expr: sum by (job, instance, error) (rate(matchengine_proposals_failed_total[5m])) > 5
         for: 15m

@@ -173,6 +173,10 @@ CASES = {
     "UnstorableState": (three("state_is_unstorable", "0x40", "1x40"), three("state_is_unstorable", "1x20 0x20")),
     # The second has failed just before its node lost the leadership.
     "LeaderJobFailed": (three("leader_jobs_failed", "0x40", "1x40"), three("leader_jobs_failed", "0x39 1")),
+    "LeaderJobKeepsFailing": (
+        three("leader_job_restarts_total", "0x40", "0+1x40"),
+        three("leader_job_restarts_total", "0x40", "0x35 4x5"),
+    ),
     "Failures": (
         {'matchengine_proposals_failed_total{error="BusyError",instance="a"}': "0+100x80"},
         {'matchengine_proposals_failed_total{error="BusyError",instance="a"}': "0+10x80"},
