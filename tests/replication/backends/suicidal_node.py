@@ -40,10 +40,11 @@ class Suicidal(Journal):
         return answers
 
     def snapshot(self):
-        if self.step == "snapshot":
+        step = self.step if self.entries else "none"  # a starting node looks at the initial state
+        if step == "snapshot":
             die()
         for number, chunk in enumerate(super().snapshot()):
-            if number == 2 and self.step == "chunk":
+            if number == 2 and step == "chunk":
                 die()
             yield chunk
 

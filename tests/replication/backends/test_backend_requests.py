@@ -28,6 +28,7 @@ class Observed(Journal):
 
 async def test_a_due_snapshot_is_taken_although_the_limit_is_reached(nodes, monkeypatch):
     node = await nodes.led(machine=Observed(), snapshots=small(10))
+    node.machine.snapshots = 0  # without the initial state
     monkeypatch.setattr(hashicorp_backend, "_MAX_REQUESTS", 1)
     for _ in range(10):
         node.propose(b"x")

@@ -19,6 +19,8 @@ class Held(Journal):
         self.is_copying = False
 
     def snapshot(self):
+        if not self.entries:  # the initial state
+            return super().snapshot()
         self.is_copying = True
         self.has_begun.set()
         self.may_end.wait(TIMEOUT_S)

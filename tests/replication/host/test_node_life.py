@@ -124,6 +124,7 @@ async def test_a_snapshot_in_flight_when_the_node_stops_is_reported(tmp_path: Pa
     machine = Counter(lazy=lazy)
     running = await led(node(tmp_path, machine))
     await running.propose(b"x")
+    machine.reached.clear()  # by the snapshot of the initial state
     machine.gate.clear()
     asked = [asyncio.ensure_future(running.snapshot())]
     await asyncio.to_thread(machine.reached.wait, TIMEOUT_S)

@@ -71,18 +71,19 @@ class _Format(msgspec.Struct):
 
 def codec_in(replicated: StateMachine) -> MachineCodec[Any, Any] | None:
     """The codec of the :class:`matchengine.Machine` inside a node's wrappers; None for any other state machine."""
-    sessions = _sessions_in(replicated)
+    sessions = sessions_in(replicated)
     return None if sessions is None else sessions.codec
 
 
-def _sessions_in(replicated: StateMachine) -> SessionMachine | None:
+def sessions_in(replicated: StateMachine) -> SessionMachine | None:
+    """The session machine inside a node's wrappers; None if the node has no sessions."""
     sessions = getattr(replicated, "measured", replicated)
     return sessions if isinstance(sessions, SessionMachine) else None
 
 
 def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
     """Raise MachineError if the machine's classes do not fit the directory, and record them otherwise; blocks."""
-    sessions = _sessions_in(replicated)
+    sessions = sessions_in(replicated)
     if sessions is not None and sessions.codec is not None:
         sessions.context.run(_check_and_record, files, sessions.codec)  # it calls migrations and default factories
 

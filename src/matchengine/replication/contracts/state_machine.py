@@ -23,14 +23,18 @@ class StateMachine(Protocol):
     return within milliseconds; ``snapshot`` and ``restore`` run on a worker thread while no
     ``apply`` runs.  No method may read a clock (use ``entry.appended_at``), a random source, or
     anything else that differs between replicas.
+
+    At each start, the node restores its newest snapshot and applies the log after it.  So that this also holds for a
+    state in a file, a new node calls ``snapshot`` before the first command, and returns to that state if need be.
     """
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """Execute committed commands in order, and return one answer for each.
 
         Entries have type COMMAND, and their indexes never decrease.  From library level 2 on, session commands that
-        share a log entry have the same index.  Answer malformed bytes with a deterministic rejection of your own, and
-        raise nothing but :class:`NewerVersionError`.  Any exception or invalid return value stops the node.
+        share a log entry have the same index, but each has its own ``position``.  Answer malformed bytes with a
+        deterministic rejection of your own, and raise nothing but :class:`NewerVersionError`.  Any exception or invalid
+        return value stops the node.
         """
         ...
 

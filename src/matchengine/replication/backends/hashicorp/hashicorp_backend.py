@@ -64,6 +64,7 @@ from matchengine.replication.backends.hashicorp.raft_process import (
     command_line,
     how_it_ended,
 )
+from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.stored_classes import require_fitting_classes
@@ -157,6 +158,7 @@ class HashicorpBackend:
             path = str(self._data_dir.path)
             await shield(asyncio.to_thread(keeper.open, path, config.id, lambda: self.cluster_id, is_exact=False))
             await shield(asyncio.to_thread(require_fitting_classes, files, self._machine))
+            await shield(asyncio.to_thread(prepare_replay, files, self._machine))
             await shield(asyncio.to_thread(recover_if_asked, files, config, self._machine))
             if await must_found(files, config, self._tls):
                 await shield(asyncio.to_thread(check_port, config))  # the first entry has the address

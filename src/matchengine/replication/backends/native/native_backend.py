@@ -17,6 +17,7 @@ from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.founding import founding_state, must_found
+from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
 from matchengine.replication.backends.peers_recovery import recover_if_asked
@@ -93,6 +94,7 @@ class NativeBackend:
     def _restore(self) -> Restored:
         keeper_of(self._machine).open(str(self._storage.data_dir.path), self._config.id, lambda: self.cluster_id)
         require_fitting_classes(self._storage, self._machine)
+        prepare_replay(self._storage, self._machine)
         recover_if_asked(self._storage, self._config, self._machine)
         return self._storage.restore()
 
