@@ -17,7 +17,7 @@ from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
 from matchengine.replication.transport.grpc_threads import guarded
-from matchengine.replication.transport.instrumentation import PLAIN_CHANNELS, PLAIN_SERVERS
+from matchengine.replication.transport.instrumentation import plain_insecure_channel, plain_secure_channel, plain_server
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
@@ -135,11 +135,11 @@ def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
-        return guarded(lambda: PLAIN_CHANNELS.insecure_channel(address, options=options))
+        return guarded(lambda: plain_insecure_channel(address, options=options))
     own = tls.current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
     options = (*options, ("grpc.ssl_target_name_override", host))
-    return guarded(lambda: PLAIN_CHANNELS.secure_channel(address, credentials, options))
+    return guarded(lambda: plain_secure_channel(address, credentials, options))
 
 
 def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Options = ()) -> grpc.aio.Server:
@@ -150,7 +150,7 @@ def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Opt
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
     options = dict((*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()), *own_options))
-    return guarded(lambda: PLAIN_SERVERS.server(options=tuple(options.items())))
+    return guarded(lambda: plain_server(options=tuple(options.items())))
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:

@@ -11,22 +11,25 @@ private modules that define the functions.  Should gRPC rename those, only an in
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import grpc
 
-#: Has gRPC's own ``insecure_channel`` and ``secure_channel``.
-PLAIN_CHANNELS: Final[Any] = getattr(grpc.aio, "_channel", grpc.aio)
-#: Has gRPC's own ``server``.
-PLAIN_SERVERS: Final[Any] = getattr(grpc.aio, "_server", grpc.aio)
+_CHANNELS: Final[Any] = getattr(grpc.aio, "_channel", grpc.aio)
+_SERVERS: Final[Any] = getattr(grpc.aio, "_server", grpc.aio)
+
+#: gRPC's own functions, without the wrappers.
+plain_insecure_channel: Final[Callable[..., grpc.aio.Channel]] = _CHANNELS.insecure_channel
+plain_secure_channel: Final[Callable[..., grpc.aio.Channel]] = _CHANNELS.secure_channel
+plain_server: Final[Callable[..., grpc.aio.Server]] = _SERVERS.server
 
 _replacing: Final = threading.Lock()
 
 
 def tracing_interceptors() -> Sequence[grpc.aio.ServerInterceptor]:
     """The interceptors that the tools in this process give to a new server; a server without a port shows them."""
-    if grpc.aio.server is PLAIN_SERVERS.server:
+    if grpc.aio.server is plain_server:
         return ()
     found: list[grpc.aio.ServerInterceptor] = []
     own_thread = threading.current_thread()
@@ -37,10 +40,10 @@ def tracing_interceptors() -> Sequence[grpc.aio.ServerInterceptor]:
         return server_class(pool, handlers, interceptors, *others)
 
     with _replacing:
-        server_class = PLAIN_SERVERS.Server
-        PLAIN_SERVERS.Server = record
+        server_class = _SERVERS.Server
+        _SERVERS.Server = record
         try:
             grpc.aio.server()
         finally:
-            PLAIN_SERVERS.Server = server_class
+            _SERVERS.Server = server_class
     return found
