@@ -207,7 +207,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         self._services.append(own_services(servicer, role))
 
     @overload
-    def apply(
+    def apply(  # type: ignore[overload-overlap]
         self: Node[Machine[C, R]], command: C, *, request_id: str | None = None, forward: bool = False
     ) -> Coroutine[Any, Any, R]: ...
 
@@ -272,7 +272,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
                 yield result_in(answer)
 
     @overload
-    def apply_blocking(
+    def apply_blocking(  # type: ignore[overload-overlap]
         self: Node[Machine[C, R]], command: C, *, request_id: str | None = None, forward: bool = False
     ) -> R: ...
 
