@@ -43,14 +43,18 @@ class Bank(BankServicer):
 
     async def Deposit(self, request, context):
         booking = Booking(request.account, request.cents)
-        return Balance(cents=await self.node.apply(booking, request_id=request.request_id))
+        return Balance(cents=await self.node.apply(booking, request_id=request.request_id, forward=True))
 
     async def Withdraw(self, request, context):
         booking = Booking(request.account, -request.cents)
-        return Balance(cents=await self.node.apply(booking, request_id=request.request_id))
+        return Balance(cents=await self.node.apply(booking, request_id=request.request_id, forward=True))
 
     async def GetBalance(self, request, context):
         return Balance(cents=await self.node.query(Ledger.balance, request.account))
+
+    async def WatchBalance(self, request, context):
+        async for cents in self.node.watch(Ledger.balance, request.account):
+            yield Balance(cents=cents)
 
 
 async def report(leading):
@@ -64,5 +68,5 @@ if __name__ == "__main__":
     name = sys.argv[1]
     node = Node(NodeConfig(name, MEMBERS[name], f"data-{name}", members=MEMBERS), Ledger())
     node.add_service(Bank(node))
-    node.on_leadership(report)
+    node.on_leadership(report, restart=True)
     asyncio.run(node.run())

@@ -10,8 +10,15 @@ from bank_pb2_grpc import BankStub
 from grpc import StatusCode
 
 NODES = "ipv4:127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"
-TO_THE_LEADER = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": "bank.Bank"}}
-OPTIONS = [("grpc.service_config", json.dumps(TO_THE_LEADER)), ("grpc.max_reconnect_backoff_ms", 1000)]
+OPTIONS = [
+    ("grpc.service_config", json.dumps({"loadBalancingConfig": [{"round_robin": {}}]})),
+    ("grpc.max_reconnect_backoff_ms", 1000),
+    # A frozen node closes no connection, so only an unanswered ping takes it out of the rotation.
+    ("grpc.keepalive_time_ms", 10_000),
+    ("grpc.keepalive_timeout_ms", 5000),
+    ("grpc.http2.ping_timeout_ms", 5000),
+    ("grpc.http2.max_pings_without_data", 0),
+]
 TEMPORARY = {StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED, StatusCode.RESOURCE_EXHAUSTED}
 
 
