@@ -45,6 +45,9 @@ class RaftFiles:
 
     def state_if_empty(self) -> HardState | None:
         """See ``NodeFiles``."""
+        # A new node's first run of the binary is then the Raft process, whose silence is noticed.
+        if not any(raft_path(self.data_dir).glob("*")):
+            return HardState(0, "")
         state = self._state()
         return HardState(state.term, state.voted_for) if state.is_empty else None
 
