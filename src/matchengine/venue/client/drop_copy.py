@@ -136,7 +136,8 @@ async def retrying_drop_copy(
                     landmark = entries.landmark
                     yield entries
         except NoLeaderError as error:
-            logger.warning("the drop copy waits at log index %d: %s", request.after, error)
+            fields = {"index": request.after, "error": error}
+            logger.warning("the drop copy waits at log index %(index)d: %(error)s", fields)
             await pause()
         else:
             return
