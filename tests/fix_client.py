@@ -108,6 +108,13 @@ class FixClient:
         assert logon.type == "A", logon.fields
         return self
 
+    def hang_up(self):
+        """End the connection without a word, and wait until the gateway has noticed that."""
+        self._socket.shutdown(socket.SHUT_WR)
+        while self._socket.recv(4096):
+            pass
+        self.disconnect()
+
     def disconnect(self):
         """End the connection without a word."""
         if self._socket is not None:

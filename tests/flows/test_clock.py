@@ -398,7 +398,7 @@ def test_an_advance_cancels_the_orders_of_a_fix_client_only_after_it_has_gone(ve
     alice.expect(1)
     venue.advance(days=1)
     assert len(venue.open_orders("alice")) == 1
-    alice.disconnect()
+    alice.hang_up()
     venue.advance(seconds=9)
     assert len(venue.open_orders("alice")) == 1
     venue.advance(seconds=1)

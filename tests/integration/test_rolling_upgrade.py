@@ -566,7 +566,9 @@ async def standing(cluster, address):
         depth = await stub.Depth(pb.DepthRequest(symbol="WIDGET"))
         found = [*depth.bids, *depth.asks, depth.sequence]
         for account in (BUYER, SELLER):
-            found += (await stub.Account(pb.AccountRequest(account=account))).positions
+            for position in (await stub.Account(pb.AccountRequest(account=account))).positions:
+                position.ClearField("instrument")  # releases up to 0.8.0 give only the symbol
+                found.append(position)
             for order in (await stub.OpenOrders(pb.OpenOrdersRequest(account=account))).orders:
                 for field in ("index", "known_since", "last_report"):
                     order.ClearField(field)

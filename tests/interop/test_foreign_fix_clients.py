@@ -145,7 +145,7 @@ async def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
     assert {answer.type for answer in answers} == {*"389SWXYdfhjry", "AE", "AO", "AP", "AQ"}
     lines = [frame(answer.type, pack(answer.fields)) for answer in answers]
     header = [(tag, answers[0].get(tag)) for tag in (49, 56, 34, 52)]
-    kind, body = news("Headline", "Text")
+    kind, body, _ = news("Headline", "Text")
     lines.append(frame(kind, pack([*header, *body])))
     # The same as a client of 4.2 gets it.  Its definitions have one more field, and it cannot ask for the volume.
     for answer in (each for each in answers if each.type in TYPES_42 and "B" not in each.all(269)):

@@ -241,7 +241,9 @@ def _open(state: State, order: Order, turns: list[int], ages: list[int]) -> Book
 def _net(position: Position) -> Position:
     """What limits depend on, so that histories that differ only in the rest have equal states."""
     net = position.bought - position.sold
-    return msgspec.structs.replace(position, bought=net, bought_amount=0, sold=0, sold_amount=0, fees=0)
+    return msgspec.structs.replace(
+        position, bought=net, bought_amount=0, sold=0, sold_amount=0, fees=0, has_base_fees=False
+    )
 
 
 def _rows(answer: tuple[bytes, ...]) -> tuple[SeenReport, ...]:
