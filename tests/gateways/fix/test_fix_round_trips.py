@@ -12,9 +12,9 @@ from tests.gateways.fix.fix_desk import desk, exchange_node, gateway  # noqa: F4
 from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog
+from matchengine.replication.client.gathering import Gathering
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.client.exchange import BUY
-from matchengine.venue.client.gathering import Gathering
 
 
 @pytest.fixture

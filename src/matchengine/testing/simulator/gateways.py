@@ -12,6 +12,7 @@ from typing import Final, cast
 
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, unpack_commands
 from matchengine.exchange.grants import pack_traders
+from matchengine.replication.client.gathering import MAX_IN_FLIGHT
 from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, IdempotencyKey
@@ -32,7 +33,6 @@ from matchengine.testing.simulator.simulated_orders import random_order
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.workloads import BookView, traded_instruments
 from matchengine.util.answers import whole
-from matchengine.venue.client.gathering import MAX_IN_FLIGHT
 
 _MAX_REQUESTS: Final = 8
 _MAX_ORDERS: Final = 3

@@ -24,6 +24,7 @@ from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.gathering import Gathering
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, Prepared
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES, Levels
 from matchengine.v1 import exchange_pb2 as pb
@@ -34,7 +35,7 @@ from matchengine.venue.client.batch_checks import check_batch, check_commands, c
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.futures import FuturesClient
-from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Gathering, Recipients, copies
+from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Recipients, copies
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_constants import BUY as BUY  # noqa: PLC0414
 from matchengine.venue.client.order_constants import DAY as DAY  # noqa: PLC0414
@@ -131,7 +132,7 @@ class ExchangeClient(FuturesClient):
         self._wire = wire
         self._is_packed_only = order_entry
         self._has_checked_level = False
-        self._gathering = Gathering[Caller[pb.Report]](self._send_gathered)
+        self._gathering = Gathering[Caller[pb.Report]](self._send_gathered, max_room=MAX_GATHERED)
         self._is_full = full
         self._request_ids = RequestIds(self.session, full=full)
         #: Keeps calls in order: a batch with request ids has to be sent again if the instruments have changed.

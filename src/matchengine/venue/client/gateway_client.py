@@ -29,6 +29,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.gathering import Gathering
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
@@ -39,7 +40,7 @@ from matchengine.venue.client import older_levels
 from matchengine.venue.client.batch_checks import check_commands
 from matchengine.venue.client.complete_reports import complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
-from matchengine.venue.client.gathering import MAX_GATHERED, Gathering
+from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.lost_outcomes import OutcomeLostError, unreadable
 from matchengine.venue.client.order_wire import Batch, OrderWire
