@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 import psutil
@@ -18,7 +19,7 @@ class _Activity(NamedTuple):
 
 
 class Children:
-    """A child is idle if it sleeps, and has used no CPU time since the last look."""
+    """A child is idle if all its threads sleep, and it has used no CPU time since the last look."""
 
     def __init__(self) -> None:
         self._last: dict[int, _Activity] = {}
@@ -42,6 +43,16 @@ def _is_console_host(process: psutil.Process) -> bool:
     return bool(command) and command[0].lower().endswith(r"\conhost.exe")
 
 
+def _thread_statuses(process: psutil.Process) -> set[str]:
+    """Linux gives a process the status of its first thread, which may sleep or have ended while another one runs."""
+    statuses: set[str] = {process.status()}
+    if psutil.LINUX:
+        for thread in process.threads():
+            with suppress(psutil.NoSuchProcess):
+                statuses.add(psutil.Process(thread.id).status())
+    return statuses
+
+
 def _activities(parent: int) -> dict[int, _Activity]:
     found: dict[int, _Activity] = {}
     try:
@@ -53,12 +64,12 @@ def _activities(parent: int) -> dict[int, _Activity]:
             continue
         try:
             with each.oneshot():
-                status = each.status()
+                statuses = _thread_statuses(each)
                 times = each.cpu_times()
         except psutil.Error:
             continue
-        if status != psutil.STATUS_ZOMBIE:
+        if statuses != {psutil.STATUS_ZOMBIE}:
             # Windows calls every process running.
-            is_runnable = status in _RUNNABLE and not psutil.WINDOWS
+            is_runnable = not statuses.isdisjoint(_RUNNABLE) and not psutil.WINDOWS
             found[each.pid] = _Activity(is_runnable, times.user + times.system)
     return found
