@@ -85,7 +85,7 @@ def aged_venue(directory, *texts, before=lambda _venue: None):
     """A test venue that is yet to be opened.  It has run before, and has forgotten what ``before`` did then."""
     with Venue(*texts, SMALL_JOURNAL, directory=directory) as venue:
         before(venue)
-        asyncio.run(age(venue.address))
+        asyncio.run(age_nodes([venue.address]))
         # A whole period of funding, so that countdowns are those of a young venue.
         venue.advance(hours=8)
     return Venue(*texts, SMALL_JOURNAL, directory=directory)
