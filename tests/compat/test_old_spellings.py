@@ -47,6 +47,8 @@ def test_a_moved_name_is_the_object_of_its_successor(old, new):
     (module, _, name), (successor, _, new_name) = old.partition(":"), new.partition(";")[0].partition(":")
     # Warnings are errors here, so a successor that has moved as well fails.
     home = importlib.import_module(successor)
+    if not name and hasattr(home, "__all__"):
+        name = new_name = home.__all__[0]
     if not name and hasattr(home, "__path__"):
         # A package may have nothing but modules.
         submodules = (each.name for each in pkgutil.iter_modules(home.__path__))

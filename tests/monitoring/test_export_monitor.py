@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from prometheus_tools import samples
 
+from async_waiting import until
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
 from matchengine.export import monitor as monitor_module
@@ -29,10 +30,11 @@ async def get(address, path):
 
 
 async def metrics_when(address, condition):
-    while True:
-        if condition(found := samples((await get(address, "/metrics"))[1])):
-            return found
-        await asyncio.sleep(0.01)
+    async def wanted_metrics():
+        found = samples((await get(address, "/metrics"))[1])
+        return condition(found) and found
+
+    return await until(wanted_metrics, "the metrics meet the condition")
 
 
 async def test_an_export_is_stalled_only_while_entries_wait_and_its_index_stays(exchange):
@@ -56,12 +58,17 @@ async def test_an_export_is_stalled_only_while_entries_wait_and_its_index_stays(
         status, reason = await get(address, "/readyz")
         assert (status, b"log index 1 " in reason) == (503, True)
 
-        end = await last_index(reader)
-        monitor.advance(end)
-        await metrics_when(address, lambda found: found["export_lag_entries",] == found["export_stalled_seconds",] == 0)
+        async def catch_up():
+            # The node adds entries of its own, so the end may move.
+            monitor.advance(await last_index(reader))
+            found = samples((await get(address, "/metrics"))[1])
+            return found["export_lag_entries",] == found["export_stalled_seconds",] == 0
+
+        await until(catch_up, "the export is neither behind nor stalled")
 
 
-async def test_an_export_that_reaches_no_node_is_stalled():
+async def test_an_export_that_reaches_no_node_is_stalled(monkeypatch):
+    monkeypatch.setattr(monitor_module, "_TIMEOUT_S", 0.02)
     monitor, (address, nobody) = ExportMonitor(), free_addresses(2)
     monitor.advance(5)
     async with monitor.serving(address, nobody):

@@ -115,19 +115,23 @@ async def test_idle_connections_do_not_keep_prometheus_out(exchange, monkeypatch
             writer.close()
 
 
-async def test_what_a_client_sends_behind_its_request_takes_no_memory(exchange):
+async def test_what_a_client_sends_behind_its_request_takes_no_memory(exchange, monkeypatch):
+    # A busy computer needs longer for the traced bytes than the port gives a client.
+    monkeypatch.setattr(monitoring_port, "_TIMEOUT_S", 600)
     async with exchange() as node:
         host, _, port = node.config.metrics.rpartition(":")
         _, writer = await asyncio.open_connection(host, int(port))
         writer.write(b"GET /metrics HTTP/1.1\r\n\r\n")
         chunk = bytes(2**20)
         tracemalloc.start()
-        for _ in range(32):
-            writer.write(chunk)
-            await writer.drain()
-        _, most = tracemalloc.get_traced_memory()
-        tracemalloc.stop()
-        writer.close()
+        try:
+            for _ in range(32):
+                writer.write(chunk)
+                await writer.drain()
+            _, most = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+            writer.close()
     assert most < 8 * 2**20
 
 

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import threading
+import traceback
 from concurrent.futures import CancelledError
 from contextlib import contextmanager
 
@@ -20,17 +21,31 @@ def _short_steps(monkeypatch):
     monkeypatch.setattr(interruptible, "STEP_S", 0.005)
 
 
+def is_main_thread_in_a_wait():
+    stack = traceback.walk_stack(sys._current_frames()[threading.main_thread().ident])
+    waits = (interruptible.InterruptibleFuture.exception, interruptible.join, interruptible.reap)
+    return any(frame.f_code is wait.__code__ for frame, _ in stack for wait in waits)
+
+
 @contextmanager
 def ends_at_ctrl_c():
     """``interrupt_main`` sends no signal, so its handler runs only when the wait returns to the interpreter."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    pressing = threading.Timer(0.03, _thread.interrupt_main)
+    has_ended = threading.Event()
+
+    def press_during_the_wait():
+        # On a busy computer, the main thread may not even have returned from starting this one.
+        while not has_ended.wait(0.03):
+            if is_main_thread_in_a_wait():
+                _thread.interrupt_main()
+                return
+
     try:
         with pytest.raises(KeyboardInterrupt):
-            pressing.start()
+            threading.Thread(target=press_during_the_wait).start()
             yield
     finally:
-        pressing.cancel()
+        has_ended.set()
         signal.signal(signal.SIGINT, before)
 
 

@@ -34,6 +34,7 @@ METRICS: Final = {
 }
 
 _POLL_S: Final = 5.0
+_TIMEOUT_S: Final = 5.0
 #: An export that is stalled for longer is not ready.
 _MAX_STALLED_S: Final = 30.0
 
@@ -108,7 +109,7 @@ class ExportMonitor(Collector):
         while True:
             try:
                 # A new reader each time, because the export may have moved on to a restored cluster.
-                async with ExchangeReader(nodes, tls=tls, timeout_s=_POLL_S, prefer_nonvoters=False) as reader:
+                async with ExchangeReader(nodes, tls=tls, timeout_s=_TIMEOUT_S, prefer_nonvoters=False) as reader:
                     is_up_to_date = await self._poll(reader)
             except MatchEngineError:
                 is_up_to_date = False  # the nodes may be trading where this process cannot reach them
