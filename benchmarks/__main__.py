@@ -19,6 +19,7 @@ from benchmarks import (
     backtest,
     batches,
     bots,
+    callers,
     costs,
     counts,
     engines,
@@ -70,6 +71,7 @@ GROUPS = {
         "exchange_core": engines.exchange_core,
         "etcd": etcd.single_writes,
         "store": stores.writes_and_reads,
+        "callers": callers.of_one_client,
         "keys": stores.many_keys,
         "snapshots": stores.snapshots,
         "nonvoters": readers.nonvoters,
@@ -85,8 +87,8 @@ MIN_ROUNDS = 5
 _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
-#: These parts play candles or orders of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets")
+#: These parts bring candles, orders or commands of their own.
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers")
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -11,12 +11,13 @@ from subprocess import Popen, check_output
 
 import aetcd
 
-from benchmarks.cluster import Plan, Rows, compared, compared_rows, program, quiet_directory
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, can_run, compared, compared_rows, program, quiet_directory
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.flow import ROOT
 from benchmarks.loops import closed_loop
 from benchmarks.pages import MEDIAN, Figures, Result
 from benchmarks.releases import Release
+from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import StoreClient
 
@@ -32,7 +33,12 @@ _VALUE = "v" * 48
 
 async def writes_and_reads(plan: Plan) -> Rows:
     """One cluster runs at a time."""
-    stores = {"matchengine": _ours, "etcd": _etcd} | {f"PySyncObj, {each}": partial(_syncobj, each) for each in SYNCOBJ}
+    stores = {
+        "matchengine": partial(_ours, ClusterEngine.MATCHENGINE),
+        "etcd": _etcd,
+        "matchengine, HashiCorp backend": partial(_ours, ClusterEngine.HASHICORP),
+    }
+    stores |= {f"PySyncObj, {each}": partial(_syncobj, each) for each in SYNCOBJ}
     results = {name: await stores[name](plan.brief) for name in plan.in_turn(stores)}
     for load in _LOADS:
         for name in stores:
@@ -98,8 +104,10 @@ async def measure(
     return figures
 
 
-async def _ours(plan: Plan) -> dict[str, Figures]:
-    async with _nodes("store_node") as (addresses, _), StoreClient(addresses, timeout_s=30) as client:
+async def _ours(backend: ClusterEngine, plan: Plan) -> dict[str, Result]:
+    if not can_run(backend):
+        return dict.fromkeys(_LOADS, NEEDS_GO)
+    async with _nodes("store_node", backend) as (addresses, _), StoreClient(addresses, timeout_s=30) as client:
 
         async def get(key: str) -> str:
             return (await client.get(key)).value

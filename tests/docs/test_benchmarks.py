@@ -27,6 +27,7 @@ COMPARED = [
     "history",
     "polling",
     "hammer",
+    "callers",
     "keys",
     "snapshots",
     "counts",

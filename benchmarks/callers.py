@@ -1,0 +1,40 @@
+"""Writes and linearizable reads of callers that share one client of a user's machine."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import ExitStack
+from functools import partial
+from subprocess import PIPE, Popen, check_output
+
+from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, can_run, compared_rows, quiet_directory
+from benchmarks.flow import ROOT
+from benchmarks.pages import Figures
+from benchmarks.releases import Release
+from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.processes import free_addresses
+
+_PROGRAM = str(ROOT / "benchmarks" / "callers_pass.py")
+
+
+async def of_one_client(plan: Plan) -> Rows:
+    """Each release runs its own nodes and its own client."""
+    for name, backend in BACKENDS.items():
+        if not can_run(backend):
+            yield name, NEEDS_GO
+            continue
+        rows = await compared_rows(plan, partial(asyncio.to_thread, _rates, plan.brief, backend))
+        for load, figures in rows.items():
+            yield f"{load}, {name}", figures
+
+
+def _rates(plan: Plan, backend: ClusterEngine, release: Release) -> dict[str, Figures]:
+    addresses = ",".join(free_addresses(3))
+    with quiet_directory() as directory, ExitStack() as nodes:
+        for number in range(3):
+            command = release.python(_PROGRAM, "node", addresses, str(number), str(directory), backend)
+            node = nodes.enter_context(Popen(command, stdin=PIPE))
+            nodes.callback(node.kill)
+        command = release.python(_PROGRAM, "client", addresses, str(plan.warm_up_s), str(plan.seconds))
+        return json.loads(check_output(command))
