@@ -189,18 +189,31 @@ class ForwardRequest(_message.Message):
     def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ...) -> None: ...
 
 class QueryRequest(_message.Message):
-    __slots__ = ("query",)
+    __slots__ = ("query", "further")
     QUERY_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_FIELD_NUMBER: _ClassVar[int]
     query: bytes
-    def __init__(self, query: _Optional[bytes] = ...) -> None: ...
+    further: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, query: _Optional[bytes] = ..., further: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class QueryResponse(_message.Message):
-    __slots__ = ("answer", "index")
+    __slots__ = ("answer", "index", "answers", "refusals")
+    class RefusalsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
     ANSWER_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    REFUSALS_FIELD_NUMBER: _ClassVar[int]
     answer: bytes
     index: int
-    def __init__(self, answer: _Optional[bytes] = ..., index: _Optional[int] = ...) -> None: ...
+    answers: _containers.RepeatedScalarFieldContainer[bytes]
+    refusals: _containers.ScalarMap[int, str]
+    def __init__(self, answer: _Optional[bytes] = ..., index: _Optional[int] = ..., answers: _Optional[_Iterable[bytes]] = ..., refusals: _Optional[_Mapping[int, str]] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ("answer", "index", "is_confirmed")

@@ -57,14 +57,21 @@ class ClientRate:
         if not self._limit:
             return 0.0
         now = self._clock()
-        due = max(self._due.get(client, now), now)
-        wait_s = max(due - now - self._burst_s, 0.0)
+        wait_s = max(self._due.get(client, now) - now - self._burst_s, 0.0)
         if wait_s > _MAX_DELAY_S:
             return None
+        self.charge(client, count)
+        return wait_s
+
+    def charge(self, client: str, count: float) -> None:
+        """Count what a client has done already; what it does next waits for that."""
+        if not self._limit:
+            return
+        now = self._clock()
+        due = max(self._due.get(client, now), now)
         if len(self._due) >= _MAX_CLIENTS and client not in self._due:
             self._due = {name: until for name, until in self._due.items() if until > now}
         self._due[client] = due + count / self._limit
-        return wait_s
 
 
 class CallLimits:
@@ -122,6 +129,24 @@ class CallLimits:
                 "(--client-calls of the node)"
             )
         return wait_s
+
+    def charge(self, client: str, calls: float) -> None:
+        """Count calls that have been served against the client's rate."""
+        if client:
+            self._rate.charge(client, calls)
+
+    @contextmanager
+    def further_calls(self, client: str, wanted: int) -> Iterator[int]:
+        """Inside a call that carries ``wanted`` others: how many of them the client's limit lets be open meanwhile."""
+        if not (client and self._open_calls):
+            yield wanted
+            return
+        admitted = min(wanted, self._open_calls - self._open[client])
+        self._open[client] += admitted
+        try:
+            yield admitted
+        finally:
+            self._open[client] -= admitted
 
     def memory_of(self, client: str) -> RequestMemory:
         """What the requests of a client take that has calls in flight."""

@@ -9,10 +9,11 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import grpc
 
-from matchengine.errors import RefusedError, SessionRefusedError
+from matchengine.errors import RefusedError, SessionRefusedError, StoppedError
 from matchengine.replication.client.channel_pool import TlsPath
-from matchengine.replication.client.contracts import PROBE_S
+from matchengine.replication.client.gathered_queries import GatheredQueries
 from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.query_calls import QueryCalls
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.client.single_commands import error_of, until_answered
@@ -103,7 +104,8 @@ class Client(SessionClient[bytes, bytes]):
         tls: TlsPath = "",
     ) -> None:
         super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
-        self._reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
+        reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
+        self._queries = GatheredQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
 
     async def open(self) -> None:
@@ -124,6 +126,7 @@ class Client(SessionClient[bytes, bytes]):
     async def close(self) -> None:
         """Close the watches, the session and the connections."""
         self._watches.close()
+        await self._queries.stop(StoppedError("the client was closed"))
         await super().close()
 
     def check(self, command: bytes) -> None:
@@ -152,15 +155,7 @@ class Client(SessionClient[bytes, bytes]):
         Raises RefusedError if the machine cannot answer, and NoLeaderError if no node responds within ``timeout_s``.
         """
         self.session.require_open()
-        message, reads = pb.QueryRequest(query=request), self._reads
-        reads.timeout_s = self.timeout_s
-        response: pb.QueryResponse = await reads.ask(
-            reads.next_nodes(self.session.leader),
-            lambda stub: stub.Query(message, timeout=self.timeout_s),
-            MachineStub,
-            PROBE_S,
-        )
-        return response.answer
+        return await self._queries.ask(request, self.timeout_s)
 
     async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
         """Yield the answer to a query now and whenever it changes, across failovers.

@@ -67,14 +67,23 @@ class ReadsInTurn:
         """The route of a read that begins now with the nodes in ``order``."""
         return ReadRoute(order, self.next_nodes, self.timeout_s, asyncio.get_running_loop().time())
 
-    async def ask(self, order: Sequence[str], call: StubCall[T], stub: NewStub, patience_s: float = ATTEMPT_S) -> T:
+    async def ask(
+        self,
+        order: Sequence[str],
+        call: StubCall[T],
+        stub: NewStub,
+        patience_s: float = ATTEMPT_S,
+        *,
+        route: ReadRoute | None = None,
+    ) -> T:
         """The first answer of the nodes in ``order``, each of which has ``patience_s`` before the next is asked.
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
         WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError if all are too old.
+        A caller that wants to see the read's progress passes its own ``route`` for that ``order``.
         """
         turn = self._turn
-        _, answer = await self.ask_along(self.new_route(order), call, stub, patience_s)
+        _, answer = await self.ask_along(route or self.new_route(order), call, stub, patience_s)
         self._end_turn(turn, order[0])
         return answer
 
@@ -134,8 +143,12 @@ async def _explain_silence(nodes: KnownNodes, route: ReadRoute) -> str:
 
 
 async def _unanswered_read(nodes: KnownNodes, route: ReadRoute) -> NoLeaderError:
-    reasons = await explain_timeout(nodes, route)
-    return NoLeaderError(f"no node could answer within {route.timeout_s:g} s: {reasons}")
+    return unanswered(route.timeout_s, await explain_timeout(nodes, route))
+
+
+def unanswered(timeout_s: float, reasons: str) -> NoLeaderError:
+    """The error of a read after its timeout."""
+    return NoLeaderError(f"no node could answer within {timeout_s:g} s: {reasons}")
 
 
 class NodeLoop(Generic[T]):

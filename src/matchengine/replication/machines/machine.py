@@ -206,6 +206,7 @@ _MAX_DEPTH: Final = 64
 _LONG_NUMBER: Final = re.compile(rb"[0-9]{%d}" % _MAX_DEPTH)
 _TEXT: Final = re.compile(rb'"(?:[^"\\]++|\\.?)*+"?', re.DOTALL)
 _NOT_BRACKETS: Final = bytes(set(range(256)) - set(b"[]{}"))
+_NAME_AND_ARGUMENTS: Final = msgspec.json.Decoder(tuple[str, msgspec.Raw])
 
 
 def is_bounded(data: bytes) -> bool:
@@ -263,6 +264,16 @@ class _Query:
         result = hints.get("return", Any)
         self.result_type = Any if result is Self else result
         self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
+
+    def values_of(self, args: tuple[object, ...], kwargs: dict[str, object]) -> Sequence[object]:
+        """A value for each parameter; raises TypeError as a call would."""
+        is_complete = len(args) == len(self.signature.parameters) - 1
+        if is_complete and not (kwargs or self._keywords):
+            return args  # binding takes longer than a small query
+        bound = self.signature.bind(None, *args, **kwargs)
+        bound.apply_defaults()
+        _, *values = bound.arguments.values()
+        return values
 
     def call(self, *values: object) -> object:
         """The method's result; ``values`` begin with the machine."""
@@ -433,7 +444,7 @@ class MachineCodec(Generic[C, R]):
 
     def _read_query(self, request: bytes) -> tuple[_Query, tuple[Any, ...]]:
         try:
-            name, raw = msgspec.json.decode(request, type=tuple[str, msgspec.Raw])
+            name, raw = _NAME_AND_ARGUMENTS.decode(request)
             asked = self._queries[name]
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
             raise ValueError(f"{self.name} has no such query: {error}") from error
@@ -482,10 +493,7 @@ class MachineCodec(Generic[C, R]):
             raise TypeError(f"query: {name!r} is bound to one machine; pass {self.name}.{name}")
         if asked is None or asked.method is not method:
             raise TypeError(f"query: {name or method!r} is not a method of {self.name} that is marked with @query")
-        bound = asked.signature.bind(None, *args, **kwargs)
-        bound.apply_defaults()
-        _, *values = bound.arguments.values()
-        return msgspec.json.encode((name, values)), asked.result.decode
+        return msgspec.json.encode((name, asked.values_of(args, kwargs))), asked.result.decode
 
 
 def _encode_rejection(error: RejectedError) -> bytes:

@@ -25,6 +25,7 @@ from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.server.checks import check_numbering, require_at_most
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.own_commands import OwnCommands
+from matchengine.replication.server.query_batches import serve_batch
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
@@ -114,9 +115,7 @@ class MachineService(MachineServicer):
         self._commands = _Commands(node, check)
         self._check = check
         self.own_commands = OwnCommands(node)
-        self.watches = Watches(
-            node.group, lambda query: self._response(query).answer, asyncio.sleep, asyncio.Event, self._version
-        )
+        self.watches = Watches(node.group, self._answer, asyncio.sleep, asyncio.Event, self._version)
 
     def add_to(self, server: grpc.aio.Server) -> Sequence[str]:
         """Serve on ``server`` until the node stops; returns the service's name."""
@@ -162,6 +161,8 @@ class MachineService(MachineServicer):
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:
         """Read the machine at a linearizable point; UNIMPLEMENTED for one that is not Queryable."""
         self._require_queries()
+        if request.further:
+            return await serve_batch(self._node, request, self._answer)
         index = await self._node.read_index()
         return self._response(request.query, index)
 
@@ -182,6 +183,9 @@ class MachineService(MachineServicer):
     def _require_queries(self) -> None:
         if not self._is_queryable:
             raise UnsupportedError(f"query: {type(self._inner).__name__} does not answer queries")
+
+    def _answer(self, request: bytes) -> bytes:
+        return self._response(request).answer
 
     def _response(self, request: bytes, index: int = 0) -> machine_pb2.QueryResponse:
         try:  # making the message also checks that the machine has returned bytes

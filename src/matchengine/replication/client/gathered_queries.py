@@ -1,0 +1,151 @@
+"""Puts the queries of concurrent callers into common requests; see ``QueryRequest`` in ``machine.proto``.
+
+Rules of this file.  A request is complete before it is sent, so the node confirms its read index after each of its
+queries has begun.  A query returns and raises what it would in a request of its own.  A request ends as soon as no
+caller waits for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from typing import Final, Protocol
+
+from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.gathering import Call, Gathering
+from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
+from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
+
+#: Queries of one request.  All full requests in flight, and the client's streams, fit the default quota of open calls.
+MAX_GATHERED: Final = 120
+
+#: A query's answer; None if the query has to be sent in a request of its own.
+_Answer = bytes | None
+
+
+class QueryTransport(Protocol):
+    """The way of requests to the nodes."""
+
+    async def send(self, request: QueryRequest, timeout_s: float) -> QueryResponse:
+        """The response of any node; raises RefusedError, or NoLeaderError after ``timeout_s``."""
+        ...
+
+    async def timeout_error(self, timeout_s: float) -> MatchEngineError:
+        """The error for a query that has waited this long, in or behind the requests in flight."""
+        ...
+
+
+class _Query(Call[_Answer]):
+    __slots__ = ("data", "timeout_s")
+
+    def __init__(self, data: bytes, timeout_s: float) -> None:
+        super().__init__(timeout_s)
+        self.data = data
+        self.timeout_s = timeout_s
+
+
+class GatheredQueries:
+    """The queries of one client."""
+
+    def __init__(self, transport: QueryTransport) -> None:
+        self._transport = transport
+        self._gathering = Gathering(self._send, max_room=MAX_GATHERED)
+        self._callers = 0
+        #: When each gathered request in flight was sent, oldest first.
+        self._sent_s: list[float] = []
+
+    async def ask(self, data: bytes, timeout_s: float) -> bytes:
+        """The machine's answer to one query."""
+        self._callers += 1
+        try:
+            if self._may_gather(data):
+                query = _Query(data, timeout_s)
+                self._gathering.add(query)
+                try:
+                    answer = await query.future
+                except TimeoutError:
+                    raise await self._transport.timeout_error(timeout_s) from None
+                if answer is not None:
+                    return answer
+                timeout_s = query.deadline_s - asyncio.get_running_loop().time()
+            response = await self._transport.send(QueryRequest(query=data), timeout_s)
+            return response.answer
+        finally:
+            self._callers -= 1
+
+    async def stop(self, error: MatchEngineError) -> None:
+        """Fail the gathered queries, and end their requests."""
+        await self._gathering.stop(error)
+
+    def _may_gather(self, data: object) -> bool:
+        is_small = isinstance(data, bytes) and len(data) <= MAX_REQUEST_BYTES
+        return self._callers > 1 and is_small and not self._is_stalled()
+
+    def _is_stalled(self) -> bool:
+        """Requests can hang on a dead connection until their timeout, while a new request would find another way."""
+        return bool(self._sent_s) and asyncio.get_running_loop().time() - self._sent_s[0] >= ATTEMPT_S
+
+    async def _send(self, queries: list[_Query]) -> Sequence[_Query]:
+        """Send one request; returns the queries that the node has left for a later one."""
+        first, *further = queries
+        try:
+            response = await self._request(queries)
+        except RefusedError:
+            if not further:
+                raise
+            # Any one of them may be at fault, as the first is if it raises at an older node.
+            _send_singly(queries)
+            return ()
+        if not response.answers:
+            # There was only one query, or the node is older and has ignored the others.
+            first.succeed(response.answer)
+            _send_singly(further)
+            return ()
+        for position, text in response.refusals.items():
+            queries[position].fail(RefusedError(text))
+        for query, answer in zip(queries, response.answers, strict=False):
+            query.succeed(answer)
+        return queries[len(response.answers) :]
+
+    async def _request(self, queries: list[_Query]) -> QueryResponse:
+        first, *further = [query.data for query in queries]
+        timeout_s = max(query.timeout_s for query in queries)
+        sent_s = asyncio.get_running_loop().time()
+        self._sent_s.append(sent_s)
+        try:
+            async with _while_awaited(queries):
+                return await self._transport.send(QueryRequest(query=first, further=further), timeout_s)
+        finally:
+            self._sent_s.remove(sent_s)
+
+
+def _send_singly(queries: Sequence[_Query]) -> None:
+    for query in queries:
+        query.succeed(None)
+
+
+@asynccontextmanager
+async def _while_awaited(queries: Sequence[_Query]) -> AsyncIterator[None]:
+    """Ends the block with TimeoutError when the callers of all ``queries`` have given up."""
+    awaited = [*queries]
+
+    # It follows one caller at a time, because a callback for each would cost as much as the query.
+    def follow_next(_ended: object = None) -> None:
+        while awaited:
+            future = awaited.pop().future
+            if not future.done():
+                future.add_done_callback(follow_next)
+                return
+        if is_in_block:
+            limit.reschedule(0)
+
+    async with asyncio.timeout(None) as limit:
+        is_in_block = True
+        follow_next()
+        try:
+            yield
+        finally:
+            is_in_block = False
+            awaited.clear()
