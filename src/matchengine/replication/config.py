@@ -15,7 +15,7 @@ from matchengine import compat
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import FAST, Timing
-from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.replication.replica.snapshot_policy import DEFAULT_POLICY, SnapshotPolicy
 from matchengine.util.user_files import expand_home
 
 #: Settings that may be 0 or more.
@@ -80,7 +80,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     listen: str = ""
     bootstrap: bool = False
     timing: Timing = cast("Timing", None)  # None stands for FAST
-    snapshots: SnapshotPolicy = SnapshotPolicy()
+    snapshots: SnapshotPolicy = DEFAULT_POLICY
     session_idle_s: float = 600.0
     trailing_entries: int = 10240
     engine: BackendName | Literal["matchengine", "hashicorp"] = BackendName.MATCHENGINE

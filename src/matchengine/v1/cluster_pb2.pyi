@@ -74,6 +74,24 @@ class Checksum(_message.Message):
     program: bytes
     def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ..., earlier: _Optional[_Mapping[int, bytes]] = ..., program: _Optional[bytes] = ...) -> None: ...
 
+class SnapshotTurnRequest(_message.Message):
+    __slots__ = ("needs_successor",)
+    NEEDS_SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
+    needs_successor: bool
+    def __init__(self, needs_successor: _Optional[bool] = ...) -> None: ...
+
+class SnapshotTurnResponse(_message.Message):
+    __slots__ = ("due_index", "has_claimed", "can_lead", "snapshot_index")
+    DUE_INDEX_FIELD_NUMBER: _ClassVar[int]
+    HAS_CLAIMED_FIELD_NUMBER: _ClassVar[int]
+    CAN_LEAD_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    due_index: int
+    has_claimed: bool
+    can_lead: bool
+    snapshot_index: int
+    def __init__(self, due_index: _Optional[int] = ..., has_claimed: _Optional[bool] = ..., can_lead: _Optional[bool] = ..., snapshot_index: _Optional[int] = ...) -> None: ...
+
 class StatusRequest(_message.Message):
     __slots__ = ("state_hash", "classes")
     STATE_HASH_FIELD_NUMBER: _ClassVar[int]

@@ -45,6 +45,11 @@ class PeerStub:
                 request_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.FromString,
                 _registered_method=True)
+        self.SnapshotTurn = channel.unary_unary(
+                '/matchengine.v1.Peer/SnapshotTurn',
+                request_serializer=matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnResponse.FromString,
+                _registered_method=True)
 
 
 class PeerServicer:
@@ -65,6 +70,13 @@ class PeerServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SnapshotTurn(self, request, context):
+        """The node's place in the queue for long snapshots, which voters take one after the other.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_PeerServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -77,6 +89,11 @@ def add_PeerServicer_to_server(servicer, server):
                     servicer.ReadClock,
                     request_deserializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.SerializeToString,
+            ),
+            'SnapshotTurn': grpc.unary_unary_rpc_method_handler(
+                    servicer.SnapshotTurn,
+                    request_deserializer=matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -134,6 +151,33 @@ class Peer:
             '/matchengine.v1.Peer/ReadClock',
             matchengine_dot_v1_dot_cluster__pb2.ReadClockRequest.SerializeToString,
             matchengine_dot_v1_dot_cluster__pb2.ReadClockResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SnapshotTurn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Peer/SnapshotTurn',
+            matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnRequest.SerializeToString,
+            matchengine_dot_v1_dot_cluster__pb2.SnapshotTurnResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -125,6 +125,13 @@ class Listener(Protocol):
         """The role, the term or the known leader has changed."""
         ...
 
+    def may_snapshot(self, entries: int, size_bytes: int) -> bool:
+        """Whether the snapshot that is due, after so many entries of this total size, may begin now.
+
+        If not, the backend asks again after further entries, until the owner agrees or takes a snapshot itself.
+        """
+        ...
+
     def stopped(self, error: Exception) -> None:
         """The backend has stopped: StoppedError if it was asked to, otherwise the cause.  Called once."""
         ...

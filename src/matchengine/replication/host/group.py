@@ -10,6 +10,7 @@ import asyncio
 import logging
 import threading
 from collections.abc import Callable, Coroutine, Iterator
+from functools import partial
 from typing import Any, TypeVar
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
@@ -27,8 +28,10 @@ from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.first_contact import FirstContact
 from matchengine.replication.host.leadership_callbacks import LeadershipCallbacks
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
-from matchengine.replication.host.peer_calls import LeaderReader, settler, soon
+from matchengine.replication.host.peer_calls import LeaderReader, ask_snapshot_turn, settler, soon
 from matchengine.replication.host.replica_check import ReplicaCheck
+from matchengine.replication.host.snapshot_pause import expected_pause_s
+from matchengine.replication.host.snapshot_turns import SnapshotTurns
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -70,6 +73,9 @@ class Group:
         compare = self.replica_check.compare
         self.clock = GivenClock(self, compare, clock) if clock else ClockWatch(self, compare)
         self.first_contact = FirstContact(self, self._stop)
+        self.snapshot_turns = SnapshotTurns(
+            self, partial(expected_pause_s, self.machine, measurements), partial(ask_snapshot_turn, tls=tls)
+        )
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         self.backlog = Backlog()
@@ -107,6 +113,7 @@ class Group:
         if isinstance(self.machine, SessionMachine):
             yield keep_identity(self.machine, self.backend)
             yield self.replica_check.keep_hashing()
+            yield self.snapshot_turns.keep_taking()
         if not self.first_contact.is_confirmed:
             yield self.first_contact.compare()
         yield self.clock.keep_comparing()
@@ -139,6 +146,10 @@ class Group:
     def now_ns(self) -> int:
         """See :class:`contracts.backend.Listener`."""
         return self.clock.stamp_ns()
+
+    def may_snapshot(self, entries: int, size_bytes: int) -> bool:
+        """See :class:`contracts.backend.Listener`."""
+        return self.snapshot_turns.may_snapshot(entries, size_bytes)
 
     def stopped(self, error: Exception) -> None:
         """See :class:`contracts.backend.Listener`."""

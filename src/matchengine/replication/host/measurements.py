@@ -117,6 +117,8 @@ class Measurements:
         #: How long the last restore from a snapshot took, in nanoseconds.
         self.restore_ns = 0
         self.is_restoring = False
+        #: How long the last snapshot paused the machine.
+        self.snapshot_pause_ns = 0
         #: The size of the largest snapshot that was written or restored.
         self.largest_snapshot_bytes = 0
         self.answers = AnswersCheck()
@@ -197,7 +199,11 @@ class MeasuredMachine:
     def snapshot(self) -> Iterator[bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         self._before_snapshot()
-        return self._sized(self.measured.snapshot())
+        started = perf_counter_ns()
+        try:
+            return self._sized(self.measured.snapshot())
+        finally:
+            self._measurements.snapshot_pause_ns = perf_counter_ns() - started
 
     def _sized(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         size, measurements = 0, self._measurements

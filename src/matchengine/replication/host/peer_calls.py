@@ -20,10 +20,10 @@ from matchengine.replication.contracts.backend import EngineStatus, Failure, Out
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.ingress.linearizable_read import SharedReads
-from matchengine.replication.raft.types import Index
-from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.replication.raft.types import Index, Server
+from matchengine.replication.transport.grpc_endpoints import peer_channel, service_channel
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
-from matchengine.v1.cluster_pb2 import ReadIndexRequest, StatusRequest
+from matchengine.v1.cluster_pb2 import ReadIndexRequest, SnapshotTurnRequest, SnapshotTurnResponse, StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -222,6 +222,19 @@ async def ask_levels(address: str, timeout_s: float, tls: TlsDirectory | None = 
             return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
     newest = status.newest_levels
     return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id, status.classes)
+
+
+async def ask_snapshot_turn(
+    server: Server, request: SnapshotTurnRequest, timeout_s: float, tls: TlsDirectory | None = None
+) -> SnapshotTurnResponse | None:
+    """A voter's place in the queue for long snapshots; None if it is too old, or does not answer in time."""
+    async with peer_channel(server.address, timeout_s, tls, server.id) as channel:
+        try:
+            response: SnapshotTurnResponse = await PeerStub(channel).SnapshotTurn(request, timeout=timeout_s)
+        except grpc.aio.AioRpcError:
+            raise_if_cancelled()
+            return None
+    return response
 
 
 async def ask_order_entry(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> str:

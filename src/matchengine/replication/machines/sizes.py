@@ -1,9 +1,11 @@
-"""Tells whether a state is small, in a time that does not depend on its size."""
+"""Tells how large a state is, in a time that does not depend on its size."""
 
 from __future__ import annotations
 
 from collections import deque
-from typing import Any, Final
+from itertools import islice
+from random import Random
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -17,9 +19,17 @@ _MAX_VALUES: Final = 10_000
 _TEXT_PER_VALUE: Final = 256
 #: Beyond this, finding an object among its own owners would take too long.
 _MAX_DEPTH: Final = 100
+#: An estimate keeps this many rare and as many common values of each level, and this many items of a collection.
+_SAMPLED_VALUES: Final = 128
+_SAMPLED_ITEMS: Final = 16
+#: An estimate ends at this depth, because a state may contain itself.
+_SAMPLED_DEPTH: Final = 12
 _TEXTS: Final = (str, bytes, bytearray, memoryview, msgspec.Raw)
 _NUMBERS: Final = frozenset({bool, int, float})
 _COLLECTIONS: Final = (*CONTAINERS, deque)
+
+#: Values of one level of nesting, each with the number of values that it stands for.
+_Samples: TypeAlias = list[tuple[Any, float]]
 
 
 def is_small(machine: object) -> bool:
@@ -41,6 +51,43 @@ def is_small(machine: object) -> bool:
             owners = (*owners, id(value))
             waiting += [(part, owners) for part in parts if type(part) not in _NUMBERS]
     return room >= 0
+
+
+def estimate_values(machine: object) -> float:
+    """About how many values the machine holds, counted as by :func:`is_small`, from samples of its collections."""
+    total = 0.0
+    level: _Samples = [(machine, 1.0)]
+    for _ in range(_SAMPLED_DEPTH):
+        below: _Samples = []
+        for value, weight in level:
+            total += weight
+            if isinstance(value, _TEXTS):
+                total += weight * (len(value) // _TEXT_PER_VALUE)
+            elif is_data(value):
+                parts, count = _sample_of(value)
+                below += [(part, weight * count / len(parts)) for part in parts]
+        level = _thinned(below)
+    return total
+
+
+def _thinned(samples: _Samples) -> _Samples:
+    # A value that stands for few others is kept, because it may be the only way to a large collection.
+    by_weight = sorted(samples, key=lambda sample: sample[1])
+    rare = by_weight[:_SAMPLED_VALUES]
+    common = by_weight[_SAMPLED_VALUES:]
+    # At random, because a fixed stride could miss the same field of every record.
+    kept = Random(0).sample(common, min(len(common), _SAMPLED_VALUES))
+    return rare + [(value, weight * len(common) / len(kept)) for value, weight in kept]
+
+
+def _sample_of(value: Any) -> tuple[list[object], int]:
+    """Some parts of ``value``, and the number of all its parts."""
+    if isinstance(value, dict):
+        return [*islice(value, _SAMPLED_ITEMS), *islice(value.values(), _SAMPLED_ITEMS)], 2 * len(value)
+    if isinstance(value, _COLLECTIONS):
+        return list(islice(value, _SAMPLED_ITEMS)), len(value)
+    parts = _parts_of(value)
+    return parts, len(parts)
 
 
 def _parts_of(value: Any) -> list[object]:

@@ -72,6 +72,7 @@ class Applier:
     With ``on_due``, snapshots are not taken by the policy: ``on_due()`` is called once for each that is due.
     ``on_captured()`` is called when a snapshot's state is frozen or unstorable, and entries are applied again.
     ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
+    ``may_snapshot`` can put off a snapshot that is due; see :class:`contracts.backend.Listener`.
     """
 
     def __init__(
@@ -89,6 +90,7 @@ class Applier:
         on_due: Callable[[], None] | None = None,
         on_captured: Callable[[], None] = lambda: None,
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
+        may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
@@ -104,6 +106,7 @@ class Applier:
         self._on_due = on_due
         self._on_captured = on_captured
         self._on_snapshot_fault = on_snapshot_fault
+        self._may_snapshot = may_snapshot
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
@@ -377,13 +380,20 @@ class Applier:
         self._begin_snapshot()
 
     def _snapshot_if_due(self) -> None:
-        entries, part = self._policy.entries, 1 - self._head_start
-        due = self._entries_since_snapshot >= entries * part or self._bytes_since_snapshot >= self._due_bytes * part
-        if self._asked or (due and self._on_due is None):
+        if self._asked or (self._on_due is None and self._is_due()):
             self._begin_snapshot()
-        elif due and self._on_due is not None and not self._is_due_reported:
+        elif self._on_due is not None and not self._is_due_reported and self._is_due():
             self._is_due_reported = True
             self._on_due()
+
+    def _is_due(self) -> bool:
+        entries = self._entries_since_snapshot
+        size_bytes = self._bytes_since_snapshot
+        part = 1 - self._head_start
+        if entries < self._policy.entries * part and size_bytes < self._due_bytes * part:
+            return False
+        # The owner may look at the state, which is wasted while no snapshot can begin.
+        return self.is_readable and not self._persisting and self._may_snapshot(entries, size_bytes)
 
     def _begin_snapshot(self) -> None:
         if not self.is_readable or self._warming or self._capturing or self._persisting or self._keeper.is_overfull:

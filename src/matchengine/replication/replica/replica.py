@@ -87,7 +87,7 @@ class Replica:
 
     ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the log, about
     elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets each
-    change of :attr:`snapshot_fault`.
+    change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`.
     """
 
     def __init__(
@@ -108,6 +108,7 @@ class Replica:
         on_stop: Callable[[Exception], None],
         on_notice: Callable[[str], None] = lambda _: None,
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
+        may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
     ) -> None:
         self._raft = Raft(config, restored, rng)
         #: The state of the core, for checkers to read after each step.
@@ -139,6 +140,7 @@ class Replica:
             on_error=self.stop,
             on_more=wake,
             on_snapshot_fault=on_snapshot_fault,
+            may_snapshot=may_snapshot,
         )
 
     # --- events ----------------------------------------------------------------------------

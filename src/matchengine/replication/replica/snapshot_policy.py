@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import zlib
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -13,6 +13,12 @@ from matchengine.replication.raft.types import ServerId
 _LOG_PER_SNAPSHOT: Final = 2
 #: The log is in memory as well, so it never gets more than this many times ``bytes``.
 _MAX_GROWTH: Final = 4
+#: A snapshot that pauses a node for this time delays clients more than a change of the leader does.
+LONG_PAUSE_S: Final = 0.2
+#: By default, this many entries lie between two long snapshots for each second of their pause.
+_ENTRIES_PER_PAUSE_S: Final = 160_000
+#: A restart applies these entries again, and they are in memory.
+_MAX_ENTRIES: Final = 256 * 1024
 
 
 class SnapshotPolicy(msgspec.Struct, frozen=True):
@@ -21,6 +27,8 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
     ``entries`` is HashiCorp Raft's SnapshotThreshold.  ``bytes`` bounds disk usage, memory and restart time when
     entries are large; for a large state it rises to twice the last snapshot's size, but at most fourfold.
     ``head_start`` is the fraction of both thresholds, below 1, that counts as applied after a start or a restore.
+
+    A node that is given no policy takes long snapshots less often (``docs/reference/machines.md``, Long snapshots).
     """
 
     entries: int = 8192
@@ -35,6 +43,10 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
         if not 0 <= self.head_start < 1:
             raise ValueError(f"snapshot.head_start: {self.head_start} is not from 0 to below 1")
 
+    def __reduce__(self) -> str | tuple[Any, ...]:
+        # The default keeps its identity in a NodeConfig that is sent to another process.
+        return "DEFAULT_POLICY" if self is DEFAULT_POLICY else super().__reduce__()
+
     def bytes_after(self, snapshot_bytes: int) -> int:
         """Return the number of applied bytes after which a snapshot is due, given the size of the last snapshot."""
         return min(max(self.bytes, _LOG_PER_SNAPSHOT * snapshot_bytes), _MAX_GROWTH * self.bytes)
@@ -45,3 +57,15 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
         Otherwise all replicas would take their snapshots at the same moment.
         """
         return msgspec.structs.replace(self, head_start=zlib.crc32(server_id.encode()) / 2**33)
+
+
+#: Recognized by its identity, because a user's policy keeps its intervals even if they equal these.
+DEFAULT_POLICY: Final = SnapshotPolicy()
+
+
+def stretched_policy(pause_s: float) -> SnapshotPolicy | None:
+    """The policy that replaces the default while a snapshot takes ``pause_s``; None if that is not long."""
+    if pause_s < LONG_PAUSE_S:
+        return None
+    entries = min(round(pause_s * _ENTRIES_PER_PAUSE_S), _MAX_ENTRIES)
+    return SnapshotPolicy(entries, _MAX_GROWTH * DEFAULT_POLICY.bytes)

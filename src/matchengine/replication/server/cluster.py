@@ -61,6 +61,11 @@ class PeerService(PeerServicer):
             checksums=group.replica_check.checksums,
         )
 
+    @unary
+    async def SnapshotTurn(self, request: cluster_pb2.SnapshotTurnRequest) -> cluster_pb2.SnapshotTurnResponse:
+        """Another voter wants to take a long snapshot."""
+        return await self._node.group.snapshot_turns.answer(request)
+
 
 class ClusterService(ClusterServicer):
     """See ``proto/matchengine/v1/cluster.proto``."""

@@ -214,6 +214,7 @@ class HashicorpBackend:
             on_due=self._ask_for_snapshot,
             on_captured=self._captured,
             on_snapshot_fault=lambda fault: log_snapshot_fault(self._config.id, fault),
+            may_snapshot=self._listener.may_snapshot,
         )
 
     @property

@@ -1,0 +1,202 @@
+"""Lets the voters take long snapshots one after the other, and never as the leader.
+
+A node applies nothing during a snapshot, and answers its peers late, because the snapshot holds the interpreter lock.
+The cluster does not notice that in one follower.
+
+Rules of this file.  A voter claims the turn before it asks the others for the last time, so two voters that reach each
+other never both get it.  Every wait has a bound, after which the snapshot is taken anyway: only latency depends on the
+turns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final, Protocol, TypeAlias
+
+from matchengine.errors import MatchEngineError, NothingNewError, StoppedError, UnstorableStateError
+from matchengine.replication.host.peer_calls import LocalMember
+from matchengine.replication.raft.types import Index, Server
+from matchengine.replication.replica.snapshot_policy import (
+    DEFAULT_POLICY,
+    LONG_PAUSE_S,
+    SnapshotPolicy,
+    stretched_policy,
+)
+from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, SnapshotTurnResponse
+
+logger = logging.getLogger(__name__)
+
+#: Asks a voter with a timeout in seconds; None if the voter is silent, or too old to take turns.
+AskVoter: TypeAlias = Callable[[Server, SnapshotTurnRequest, float], Awaitable[SnapshotTurnResponse | None]]
+
+_POLL_S: Final = 0.25
+#: The timeout for one step of a turn is twice the expected pause, and at least this long.
+_MIN_STEP_S: Final = 5.0
+#: Asking the others, handing over, the snapshot itself, and catching up.
+_STEPS_PER_TURN: Final = 4
+#: A former leader stays responsive for this time, so that it can redirect its clients.
+_REDIRECT_S: Final = 0.5
+
+
+class SnapshottingMember(LocalMember, Protocol):
+    """What the turns need of their :class:`~host.group.Group`."""
+
+    def now_ns(self) -> int:
+        """The stamp for an entry; 0 while the node's clock is not confirmed."""
+        ...
+
+    async def snapshot(self) -> Index:
+        """Take a snapshot now."""
+        ...
+
+
+class _OtherVoters:
+    """The voters that take part in one turn.  A voter that fails to answer within ``timeout_s`` is not asked again."""
+
+    def __init__(self, servers: list[Server], ask: AskVoter, timeout_s: float) -> None:
+        self.servers = servers
+        self._ask = ask
+        self._timeout_s = timeout_s
+
+    async def ask(self, *, needs_successor: bool = False) -> dict[Server, SnapshotTurnResponse]:
+        request = SnapshotTurnRequest(needs_successor=needs_successor)
+        responses = await asyncio.gather(*(self._ask(server, request, self._timeout_s) for server in self.servers))
+        answered = {server: each for server, each in zip(self.servers, responses, strict=True) if each is not None}
+        self.servers = list(answered)
+        return answered
+
+
+class SnapshotTurns:
+    """The turns of ``node``, whose next snapshot will pause it for about ``expected_pause_s()``."""
+
+    def __init__(self, node: SnapshottingMember, expected_pause_s: Callable[[], float], ask: AskVoter) -> None:
+        self._node = node
+        self._expected_pause_s = expected_pause_s
+        self._ask = ask
+        self._is_due = asyncio.Event()
+        #: The applied index at which the long snapshot became due, which is the node's place in the queue; or 0.
+        self._due_index: Index = 0
+        self._has_claimed = False
+        self._step_s = _MIN_STEP_S
+        #: Replaces the default policy from a turn until the next snapshot is due.
+        self._stretched: SnapshotPolicy | None = None
+
+    def may_snapshot(self, entries: int, size_bytes: int) -> bool:
+        """See :class:`contracts.backend.Listener`."""
+        policy = self._stretched
+        is_postponed = policy is not None and entries < policy.entries and size_bytes < policy.bytes
+        if is_postponed or self._due_index:
+            return False
+        self._stretched = None
+        pause_s = self._expected_pause_s()
+        if pause_s < LONG_PAUSE_S:
+            return True
+        self._step_s = max(_MIN_STEP_S, 2 * pause_s)
+        self._due_index = self._node.applied
+        self._is_due.set()
+        return False
+
+    async def answer(self, request: SnapshotTurnRequest) -> SnapshotTurnResponse:
+        """Tell another voter this node's place in the queue."""
+        can_lead = request.needs_successor and bool(self._node.now_ns()) and await self._is_caught_up()
+        status = await self._node.status()
+        return SnapshotTurnResponse(
+            due_index=self._due_index,
+            has_claimed=self._has_claimed,
+            can_lead=can_lead,
+            snapshot_index=status.snapshot_index,
+        )
+
+    async def keep_taking(self) -> None:
+        """Runs beside the node, until cancelled."""
+        while await self._is_due.wait():
+            self._is_due.clear()
+            try:
+                with suppress(StoppedError):
+                    await self._take_turn()
+            except MatchEngineError as error:
+                fields = {"node": self._node.config.id, "error": error}
+                logger.warning("the snapshot of node %(node)s failed: %(error)s", fields)
+            finally:
+                self._due_index = 0
+                self._has_claimed = False
+
+    async def _take_turn(self) -> None:
+        node = self._node
+        configuration = (await node.status()).configuration
+        voters = configuration.voters()
+        servers = [each for each in configuration.servers if each.id in voters and each.id != node.config.id]
+        if not servers or node.config.id not in voters:
+            await self._snapshot()
+            return
+        others = _OtherVoters(servers, self._ask, self._step_s)
+        await self._within(len(voters) * _STEPS_PER_TURN * self._step_s, self._claim(others), "its turn")
+        self._has_claimed = True
+        if (await node.status()).snapshot_index >= self._due_index:
+            return  # an operator has asked for a snapshot meanwhile, or the leader has sent one
+        await self._within(self._step_s, self._hand_over(others), "another voter to lead")
+        await self._snapshot()
+        # The next voter may need this one as its successor, or for the majority.
+        await self._within(self._step_s, self._catch_up(), "the entries that it has missed")
+        if node.config.snapshots is DEFAULT_POLICY:
+            self._stretched = stretched_policy(self._expected_pause_s())
+
+    async def _within(self, timeout_s: float, step: Awaitable[None], awaited: str) -> None:
+        try:
+            async with asyncio.timeout(timeout_s):
+                await step
+        except TimeoutError:
+            logger.warning(
+                "a long snapshot may delay clients: node %(node)s has waited %(seconds).0f s for %(awaited)s in vain",
+                {"node": self._node.config.id, "seconds": timeout_s, "awaited": awaited},
+            )
+
+    async def _claim(self, others: _OtherVoters) -> None:
+        while True:
+            # Only the first in the queue claims, or the claims of those who wait would block each other.
+            self._has_claimed = await self._is_next(others)
+            if self._has_claimed and await self._is_next(others):
+                return
+            self._has_claimed = False
+            await asyncio.sleep(_POLL_S)
+
+    async def _is_next(self, others: _OtherVoters) -> bool:
+        own_place = (self._due_index, self._node.config.id)
+        for server, response in (await others.ask()).items():
+            is_ahead = response.due_index > 0 and (response.due_index, server.id) < own_place
+            if is_ahead or response.has_claimed:
+                return False
+        return True
+
+    async def _hand_over(self, others: _OtherVoters) -> None:
+        node = self._node
+        while node.is_leader and (responses := await others.ask(needs_successor=True)):
+            ready = {server.id: each.snapshot_index for server, each in responses.items() if each.can_lead}
+            if ready:
+                # The voter with the newest snapshot can lead longest.
+                successor = max(ready, key=ready.__getitem__)
+                fields = {"node": node.config.id, "successor": successor}
+                logger.info("node %(node)s hands over to %(successor)s before a long snapshot", fields)
+                with suppress(MatchEngineError):  # tried again while this node leads
+                    await node.transfer_leadership(successor)
+            await asyncio.sleep(_REDIRECT_S)
+
+    async def _snapshot(self) -> None:
+        with suppress(NothingNewError, UnstorableStateError):  # the backend logs an unstorable state
+            await self._node.snapshot()
+
+    async def _catch_up(self) -> None:
+        while not await self._is_caught_up():  # noqa: ASYNC110 - a probe
+            await asyncio.sleep(_POLL_S)
+
+    async def _is_caught_up(self) -> bool:
+        """Whether this node applies all committed entries sooner than an election would take."""
+        try:
+            async with asyncio.timeout(self._node.config.timing.election_timeout_ms / 1000):
+                await self._node.read_index()
+        except (TimeoutError, MatchEngineError):
+            return False
+        return True

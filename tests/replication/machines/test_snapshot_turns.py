@@ -1,0 +1,282 @@
+"""Voters take long snapshots one after the other, and never as the leader."""
+
+import asyncio
+import copy
+import pickle
+import threading
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from types import SimpleNamespace
+
+import pytest
+from library_nodes import TIMEOUT_S, Words
+from tests.replication.conftest import on_each_backend
+
+from async_waiting import until
+from matchengine import BusyError, Machine, MachineClient, NodeConfig, NotLeaderError, SnapshotPolicy
+from matchengine.replication.host import snapshot_turns
+from matchengine.replication.host.measurements import Measurements
+from matchengine.replication.host.peer_calls import ask_snapshot_turn
+from matchengine.replication.host.snapshot_pause import expected_pause_s
+from matchengine.replication.machines.sizes import estimate_values
+from matchengine.replication.raft.types import Configuration, Server
+from matchengine.replication.replica.snapshot_policy import DEFAULT_POLICY, LONG_PAUSE_S
+from matchengine.replication.server.cluster import PeerService
+from matchengine.replication.sessions import SessionMachine
+from matchengine.v1.cluster_pb2 import SnapshotTurnRequest
+from matchengine.v1.cluster_pb2_grpc import PeerServicer
+from matchengine.venue.exchange_machine import RecordedExchange
+
+DUE = DEFAULT_POLICY.entries
+
+
+@pytest.fixture(autouse=True)
+def short_polls(monkeypatch):
+    monkeypatch.setattr(snapshot_turns, "_POLL_S", 0.002)
+    monkeypatch.setattr(snapshot_turns, "_REDIRECT_S", 0.002)
+
+
+class Member:
+    """A node without a log, whose snapshot lasts until ``may_end`` is set."""
+
+    def __init__(self, name, world, **settings):
+        self.config = NodeConfig(name, "127.0.0.1:1", "unused", **settings)
+        self.world = world
+        self.applied = DUE
+        self.snapshot_index = 0
+        self.pause_s = TIMEOUT_S
+        self.questions = 0
+        self.is_silent = False
+        self.is_behind = False
+        self.stamp_ns = 1
+        self.may_end = asyncio.Event()
+        self.turns = snapshot_turns.SnapshotTurns(self, lambda: self.pause_s, self.ask)
+
+    @property
+    def is_leader(self):
+        return self.world.leader == self.config.id
+
+    def now_ns(self):
+        return self.stamp_ns
+
+    async def ask(self, server, request, _timeout_s):
+        self.questions += 1
+        other = self.world.members[server.id]
+        return None if other.is_silent else await other.turns.answer(request)
+
+    async def status(self):
+        servers = tuple(Server(name, name) for name in self.world.members)
+        return SimpleNamespace(configuration=Configuration(servers), snapshot_index=self.snapshot_index)
+
+    async def read_index(self):
+        if self.is_behind:
+            raise NotLeaderError
+
+    async def transfer_leadership(self, target):
+        if self.world.refusals:
+            raise self.world.refusals.pop()
+        self.world.leader = target
+
+    async def snapshot(self):
+        self.world.begun.append(self.config.id + (" as leader" if self.is_leader else ""))
+        await self.may_end.wait()
+        self.snapshot_index = self.applied
+
+    def become_due(self):
+        assert not self.turns.may_snapshot(DUE, 0)
+
+    async def keeps_asking(self):
+        before = self.questions
+        await until(lambda: self.questions > before + 8)
+
+    async def is_idle(self):
+        return not (await self.turns.answer(SnapshotTurnRequest())).due_index
+
+    async def take_turn(self):
+        self.may_end.set()
+        self.become_due()
+        await until(self.is_idle)
+
+
+@asynccontextmanager
+async def voters(names="abc", **settings):
+    world = SimpleNamespace(leader="a", begun=[], refusals=[])
+    world.members = {name: Member(name, world, **settings) for name in names}
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(each.turns.keep_taking()) for each in world.members.values()]
+        yield world, *world.members.values()
+        for task in tasks:
+            task.cancel()
+
+
+async def test_a_turn_lasts_until_the_voter_has_caught_up_and_the_earliest_voter_is_next():
+    async with voters() as (world, a, b, c):
+        a.applied += 1
+        b.is_behind = True
+        for each in (a, b, c):
+            each.may_end.set()
+            each.become_due()
+        await c.keeps_asking()
+        assert world.begun == ["b"]
+        b.is_behind = False
+        await until(a.is_idle)
+        assert world.begun == ["b", "c", "a"]
+
+
+@pytest.mark.parametrize("delay", range(8))
+async def test_two_voters_never_both_get_the_turn(delay):
+    async with voters() as (world, _, b, c):
+        c.become_due()
+        for _ in range(delay):
+            await asyncio.sleep(0)
+        b.become_due()
+        await until(lambda: len(world.begun) > 1 or b.questions + c.questions > 30)
+        assert len(world.begun) == 1
+
+
+@pytest.mark.parametrize(
+    ("fault", "successor"), [({}, "c"), ({"is_behind": True}, "b"), ({"is_silent": True}, "b"), ({"stamp_ns": 0}, "b")]
+)
+async def test_the_successor_is_the_healthy_voter_with_the_newest_snapshot(fault, successor):
+    async with voters() as (world, a, _, c):
+        world.refusals.append(BusyError("a change is pending"))
+        vars(c).update(fault, snapshot_index=5)
+        await a.take_turn()
+        assert (world.leader, world.begun) == (successor, ["a"])
+
+
+async def test_silent_voters_are_asked_once_and_prevent_no_snapshot():
+    async with voters() as (world, a, b, c):
+        b.is_silent = c.is_silent = True
+        await a.take_turn()
+        assert (world.begun, a.questions) == (["a as leader"], 2)
+
+
+async def test_every_wait_has_a_bound(monkeypatch, caplog):
+    monkeypatch.setattr(snapshot_turns, "_MIN_STEP_S", 0.005)
+    monkeypatch.setattr(snapshot_turns, "LONG_PAUSE_S", 0)
+    async with voters() as (world, a, b, c):
+        b.become_due()
+        await until(lambda: world.begun)
+        a.pause_s = 0
+        a.is_behind = b.is_behind = c.is_behind = True
+        await a.take_turn()
+        assert world.begun == ["b", "a as leader"]
+        assert caplog.text.count("in vain") == 3
+
+
+async def test_a_leader_that_got_a_snapshot_meanwhile_stays():
+    async with voters() as (world, a, *_):
+        a.snapshot_index = a.applied
+        await a.take_turn()
+        assert (world.leader, world.begun) == ("a", [])
+
+
+@pytest.mark.parametrize(
+    ("names", "settings", "since", "is_due"),
+    [
+        ("abc", {}, (31 * DUE, 127 * 2**20), False),
+        ("abc", {}, (32 * DUE, 0), True),
+        ("abc", {}, (1, 128 * 2**20), True),
+        ("abc", {"snapshots": SnapshotPolicy()}, (DUE, 0), True),
+        ("a", {}, (DUE, 0), True),
+    ],
+)
+async def test_only_the_default_policy_of_a_cluster_is_stretched(names, settings, since, is_due):
+    async with voters(names, **settings) as (_, a, *_):
+        await a.take_turn()
+        a.pause_s = 0
+        assert a.turns.may_snapshot(*since) is is_due
+
+
+@pytest.mark.parametrize("copied", [copy.deepcopy, lambda config: pickle.loads(pickle.dumps(config))])
+def test_a_copied_configuration_knows_whether_its_policy_was_set(copied):
+    place = ("a", "127.0.0.1:1", "unused")
+    assert copied(NodeConfig(*place)).snapshots is DEFAULT_POLICY
+    assert copied(NodeConfig(*place, snapshots=SnapshotPolicy())).snapshots is not DEFAULT_POLICY
+
+
+# --- which snapshots are long --------------------------------------------------------------
+
+
+@dataclass
+class Shelf:
+    rows: list[list[int]]
+
+
+class Depot(Machine[int, None]):
+    shelves: list[Shelf] = []
+
+    def execute(self, command):
+        pass
+
+
+class OwnSnapshots(Words):
+    def snapshot(self):
+        return super().snapshot()
+
+
+@pytest.mark.parametrize(
+    ("make", "last_pause_s", "is_long"),
+    [
+        (lambda: Depot([Shelf([[0] * 100] * 100)] * 100), 0, True),
+        (lambda: Depot([Shelf([[0] * 100] * 100)] * 2), 0, False),
+        (lambda: Depot([Shelf([[0] * 100] * 100)] * 2), 1, True),
+        (Depot, 1, False),
+        (OwnSnapshots, 0, False),
+        (OwnSnapshots, 1, True),
+        (lambda: RecordedExchange(1, 2**20), 1, False),
+    ],
+)
+def test_the_size_and_the_last_pause_predict_the_next(make, last_pause_s, is_long):
+    measurements = Measurements()
+    measurements.snapshot_pause_ns = last_pause_s * 10**9
+    assert (expected_pause_s(SessionMachine(make()), measurements) >= LONG_PAUSE_S) is is_long
+
+
+def test_an_estimate_finds_one_large_collection_beside_many_small_values():
+    many = [[[0] * 20] * 20] * 20
+    assert estimate_values([many, [[Shelf([[0] * 100_000])]]]) == pytest.approx(108_400, rel=0.01)
+
+
+# --- real nodes ----------------------------------------------------------------------------
+
+
+@on_each_backend
+@pytest.mark.ci
+async def test_the_cluster_serves_during_the_snapshot_of_each_node(cluster, settings):
+    paused = []
+
+    def pause():
+        paused.append(threading.Event())
+        paused[-1].wait(TIMEOUT_S)
+
+    async def write_until_paused():
+        written.append(await client.apply("word"))
+        return paused
+
+    written = []
+    nodes = await cluster.start(members=cluster.members, snapshots=SnapshotPolicy(entries=30), **settings)
+    for node in nodes:
+        node._raft.group.first_contact.wait_for_confirmation = pause
+        node._raft.group.snapshot_turns._expected_pause_s = lambda: TIMEOUT_S
+    async with MachineClient(Words, cluster.addresses, timeout_s=TIMEOUT_S) as client:
+        while not all([(await node.status()).snapshot_index for node in nodes]):
+            await until(write_until_paused)
+            written += [await client.apply("word") for _ in range(30)]
+            assert len(paused) == 1
+            paused.pop().set()
+        for node in nodes:
+            del node._raft.group.first_contact.wait_for_confirmation
+        for each in paused:
+            each.set()
+    assert written == list(range(1, len(written) + 1))
+
+
+async def test_an_older_or_stopped_voter_counts_as_silent(single, monkeypatch):
+    monkeypatch.setattr(PeerService, "SnapshotTurn", PeerServicer.SnapshotTurn)  # UNIMPLEMENTED
+    [node] = await single.start()
+    server = Server("a", node.config.address)
+    assert await ask_snapshot_turn(server, SnapshotTurnRequest(), TIMEOUT_S) is None
+    await node.stop()
+    assert await ask_snapshot_turn(server, SnapshotTurnRequest(), TIMEOUT_S) is None
