@@ -17,17 +17,19 @@ from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.triggers import Triggers
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.raft.settings import FAST
+from matchengine.replication.sessions.keyed import FirstAnswers
 from matchengine.testing.simulator.timeline import MS
 
 funded = like(
     steady, library_levels=(GROUPED_COMMANDS,), has_money=True, client_count=4, sleeps=False, timing=FAST,
     disk_latency=(60, 3 * MS), learners=0, burst=4, has_futures=False, has_late_futures=False,
 )  # fmt: skip
+with_cashier = like(funded, has_gateways=True)
 
 
-def bug(name, function, changes, seed=0, caught_by="money", saying=""):
+def bug(name, function, changes, seed=0, caught_by="money", saying="", habits=funded):
     plant = several(replaced(matching_engine, "IS_COMPILED", False), edited(function, changes))
-    return Planted(name, "", caught_by, plant, (), nodes=1, steps=1200, habits=funded, seed=seed, saying=saying)
+    return Planted(name, "", caught_by, plant, (), nodes=1, steps=1200, habits=habits, seed=seed, saying=saying)
 
 
 MONEY = (
@@ -65,4 +67,11 @@ MONEY = (
     bug("a refusal does not use its number up", Funding._execute,
         {"if not outcome.reason:":
          "self.next_numbers[request.source] -= bool(outcome.reason)\n    if not outcome.reason:"}),
+    # --- groups, request ids, and listings with assets ---
+    bug("a group is executed up to its refusal", Funding.execute_group,
+        {"if refused:": "if refused and position >= min(refused):"}, saying="all or nothing", habits=with_cashier),
+    bug("the request id of a funding is not kept", FirstAnswers.remember,
+        {"self.add(": "owner is None or self.add("}, caught_by="exactly once", habits=with_cashier),
+    bug("a listing leaves its assets out", matching_engine.MatchingEngine._list_spot,
+        {"reason = assets.name(": "("}, caught_by="listed instruments", saying="its assets", habits=with_cashier),
 )  # fmt: skip

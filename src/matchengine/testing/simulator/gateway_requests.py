@@ -23,6 +23,10 @@ GATEWAYS: Final = {7: "admin desk", 9: f"trader {TRADERS[0]}"}
 GATEWAY_SESSIONS: Final = tuple(f"{identity}/c{number}-" for number, identity in GATEWAYS.items())
 #: How their messages begin, which tells them from the commands of a workload.
 GATEWAY_MESSAGE: Final = b"\xffsimulated gateway"
+#: The cashier's number as a client.  It sends such messages too.
+CASHIER: Final = 13
+#: How the names of all sessions begin whose commands have keys or tables.
+KEYED_SESSIONS: Final = (*GATEWAY_SESSIONS, f"admin c{CASHIER}/")
 
 
 class Request(msgspec.Struct, frozen=True, eq=False):

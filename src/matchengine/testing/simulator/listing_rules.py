@@ -13,9 +13,12 @@ import msgspec
 
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
+    BATCH_HEADER_BYTES,
     REPORT_BYTES,
+    Definition,
     answer_header,
     batch_header,
+    pack_batch_header,
     unpack_batch,
     unpack_definition,
     unpack_listed,
@@ -25,8 +28,10 @@ from matchengine.exchange.layout import (
     KIND_CONTRACT,
     KIND_INSTRUMENT,
     KIND_RULES,
+    KIND_SPOT_LISTING,
 )
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.spot_listing import unpack_spot_listing
 from matchengine.exchange.types import CommandType, ExecType, Listing, Reason, Rule, Side
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
@@ -87,7 +92,9 @@ class ListedInstruments(Checker):
             # Some node has executed every entry before, so this is the first time in the order of the log.
             self._executed.add(entry.data)
             self._read(process, entry, exchange)
-            if answer_header(answer).kind == KIND_INSTRUMENT:
+            if answer_header(answer).kind == KIND_SPOT_LISTING:
+                self._list_spot(process, entry, exchange.engine, *unpack_listed(answer))
+            elif answer_header(answer).kind == KIND_INSTRUMENT:
                 self._define(process, entry, *unpack_listed(answer))
             elif answer_header(answer).kind == KIND_CONTRACT:
                 self._list_contract(*unpack_listed(answer))
@@ -102,7 +109,7 @@ class ListedInstruments(Checker):
     # --- definitions -----------------------------------------------------------------------
 
     def _define(self, process: SimulatedProcess, entry: Entry, number: int, reason: int) -> None:
-        defined = unpack_definition(entry.data)
+        defined = _definition_in(entry.data)
         symbol, action = defined.symbol, defined.listing
         tick = defined.tick_size * 10 ** (_DECIMALS - defined.price_decimals)
         new = _Listed(len(self._listed) + 1, tick, defined.lot_size * 10 ** (_DECIMALS - defined.quantity_decimals))
@@ -124,6 +131,14 @@ class ListedInstruments(Checker):
         if number != (old if action == Listing.DELIST and old else new).number:
             self.broken(f"{process.id} gives {symbol.decode()} the number {number}")
         self._expected[entry.data] = self._positions.copy()
+
+    def _list_spot(
+        self, process: SimulatedProcess, entry: Entry, engine: MatchingEngine, number: int, reason: int
+    ) -> None:
+        self._define(process, entry, number, reason)
+        if not reason and engine.instrument_assets(number) is None:
+            self.broken(f"{process.id} lists instrument {number} without its assets")
+        self.context.count("listings with assets", not reason)
 
     def _list_contract(self, number: int, reason: int) -> None:
         """A contract uses up a number.  Its positions are not booked in this way, so its sizes do not matter."""
@@ -210,6 +225,14 @@ def last_reports(exchange: RecordedExchange, entry: Entry) -> list[FullReport]:
     """Those of the batch of an entry that the exchange has just executed."""
     *_, batch = exchange.journal.view.tables[-1].batches(entry.index - 1)
     return [each for chunk in batch.reports for each in unpack_full_reports(chunk)]
+
+
+def _definition_in(batch: bytes) -> Definition:
+    if batch_header(batch).kind != KIND_SPOT_LISTING:
+        return unpack_definition(batch)
+    listing = unpack_spot_listing(batch[BATCH_HEADER_BYTES:])
+    assert listing is not None
+    return unpack_definition(pack_batch_header(KIND_INSTRUMENT, 1) + listing.definition)
 
 
 def _bookings(data: bytes, reports: list[FullReport]) -> list[tuple[int, int]]:

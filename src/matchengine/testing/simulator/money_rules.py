@@ -13,7 +13,14 @@ from typing import Final, TypeAlias
 
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, answer_header
 from matchengine.exchange.full_reports import FullReport
-from matchengine.exchange.layout import KIND_BUST, KIND_FUNDING, KIND_INSTRUMENT, KIND_INSTRUMENT_ASSETS
+from matchengine.exchange.layout import (
+    KIND_BUST,
+    KIND_FUNDING,
+    KIND_FUNDING_GROUP,
+    KIND_INSTRUMENT,
+    KIND_INSTRUMENT_ASSETS,
+    KIND_SPOT_LISTING,
+)
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import FundingRequest, MoneyOutcome, unpack_funding, unpack_outcomes
@@ -37,7 +44,7 @@ _ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDE
 class ConservedMoney(Checker):
     """Each account has what answers and fills have told, and locked is what its orders and withdrawals need.
 
-    An instruction that is sent again gets its first outcome, and a trade is busted once.
+    An instruction that is sent again gets its first outcome, a group moves all or nothing, and a trade is busted once.
     """
 
     name = "money"
@@ -70,12 +77,14 @@ class ConservedMoney(Checker):
         for report in reports:
             self._learn(report)
         kind = answer_header(answer).kind
-        if kind == KIND_FUNDING:
+        if kind == KIND_FUNDING_GROUP:
+            self._check_group([Reason(each.reason) for each in unpack_outcomes(answer)])
+        if kind in (KIND_FUNDING, KIND_FUNDING_GROUP):
             for told in zip(unpack_funding(entry.data[BATCH_HEADER_BYTES:]), unpack_outcomes(answer), strict=True):
                 self._fund(*told)
         elif kind == KIND_BUST:
             self._bust(*unpack_outcomes(answer))
-        elif kind in (KIND_INSTRUMENT, KIND_INSTRUMENT_ASSETS):
+        elif kind in (KIND_INSTRUMENT, KIND_INSTRUMENT_ASSETS, KIND_SPOT_LISTING):
             self._assets |= {each.number: engine.instrument_assets(each.number) for each in engine.instruments}
         self._compare(process, engine)
 
@@ -116,7 +125,20 @@ class ConservedMoney(Checker):
             self._owned.subtract(self._trades[outcome.number])
             self.context.count("busts")
 
+    def _check_group(self, reasons: list[Reason]) -> None:
+        is_refused = any(reasons)
+        has_one_cause = reasons.count(Reason.NOT_ATTEMPTED) == len(reasons) - 1
+        if is_refused and not (all(reasons) and has_one_cause):
+            self.broken(f"a group that is all or nothing gets {[reason.name for reason in reasons]}")
+        self.context.count("groups: refused" if is_refused else "groups: executed")
+
     def _fund(self, request: FundingRequest, outcome: MoneyOutcome) -> None:
+        if request.number:
+            self._fund_numbered(request, outcome)
+        elif not outcome.reason:
+            self._move(request)
+
+    def _fund_numbered(self, request: FundingRequest, outcome: MoneyOutcome) -> None:
         key = request.number, request.kind in _ENDINGS
         if key in self._first:
             first, reason = self._first[key]

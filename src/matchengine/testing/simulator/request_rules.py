@@ -21,7 +21,14 @@ from matchengine.replication.sessions.keyed import KEPT_NS, IdempotencyKey
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.gateway_requests import GATEWAY_SESSIONS, Request, RequestOutcome, reports_of
+from matchengine.testing.simulator.gateway_requests import (
+    CASHIER,
+    GATEWAY_SESSIONS,
+    Request,
+    RequestOutcome,
+    reports_of,
+    unpack_message,
+)
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
@@ -51,6 +58,8 @@ class GatewayRequests(Checker):
         self._executions: dict[Request, _Execution] = {}
         #: The entry that has first executed a request with each key.
         self._used_keys: dict[IdempotencyKey, Index] = {}
+        #: The keys of the cashier's batches.  If one of them is forgotten, older requests of bots are refused too.
+        self._cashier_keys: dict[bytes, IdempotencyKey | None] = {}
         self._told_late: set[Request] = set()
         #: The latest beginning of a read that has been answered.
         self._read_ns = 0
@@ -59,10 +68,18 @@ class GatewayRequests(Checker):
         """See :class:`Checker`."""
         self._requests |= {order.cl_ord_id: request for order in request.orders}
 
+    def issued(self, client: SimulatedClient, command: bytes) -> None:
+        """See :class:`Checker`."""
+        if client.number == CASHIER:
+            message = unpack_message(command)
+            self._cashier_keys[message.batch] = message.key
+
     # --- what is executed ------------------------------------------------------------------
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
+        if key := self._cashier_keys.get(entry.data):
+            self._used_keys.setdefault(key, entry.index)
         if not entry.client.startswith(GATEWAY_SESSIONS) or (entry.index, entry.data) in self._batches:
             return
         # Some node has executed every entry before, so this is the first time in the order of the log.

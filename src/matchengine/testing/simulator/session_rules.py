@@ -10,7 +10,7 @@ from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.gateway_requests import GATEWAY_SESSIONS
+from matchengine.testing.simulator.gateway_requests import KEYED_SESSIONS
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, commands_in
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
@@ -102,7 +102,7 @@ class OrderOfCommands(Checker):
 class OwnAnswers(Checker):
     """The commands of an entry are executed in their order, and each gets the machine's answer to it.
 
-    The commands of gateways are executed in part, and have rules of their own.
+    Commands with keys or tables may be executed in part or not at all, and have rules of their own.
     """
 
     name = "own answers"
@@ -114,7 +114,7 @@ class OwnAnswers(Checker):
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        if not entry.client.startswith(GATEWAY_SESSIONS):
+        if not entry.client.startswith(KEYED_SESSIONS):
             self._executed.setdefault(process, []).append((entry.data, answer))
 
     def restored(self, process: SimulatedProcess) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from matchengine.testing.simulator.back_office import BackOffice
+from matchengine.testing.simulator.cashier import Cashier
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.futures_desk import FuturesDesk
@@ -40,6 +41,8 @@ class World(Cluster):
         if self.has_gateways:
             bots = Bots(self)
             self.clients += [SimulatedGateway(self, bots, number) for number in GATEWAYS]
+        if self.has_money and self.has_gateways:  # only clusters with gateways reach the level of keys
+            self.clients.append(Cashier(self))
         self.watchers = [
             SimulatedWatcher(self.checkers, self.network, self.clients[number % self.client_count].id, number + 1)
             for number in range(getattr(workload, "watchers", 0))
