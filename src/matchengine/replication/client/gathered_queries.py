@@ -15,11 +15,12 @@ from typing import Final, Protocol
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.gathering import Call, Gathering
-from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
 from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
 
 #: Queries of one request.  All full requests in flight, and the client's streams, fit the default quota of open calls.
 MAX_GATHERED: Final = 120
+#: A larger query gets a request of its own, so that a full request fits into a message of the stream of reads.
+MAX_QUERY_BYTES: Final = 1536
 
 #: A query's answer; None if the query has to be sent in a request of its own.
 _Answer = bytes | None
@@ -80,7 +81,7 @@ class GatheredQueries:
         await self._gathering.stop(error)
 
     def _may_gather(self, data: object) -> bool:
-        is_small = isinstance(data, bytes) and len(data) <= MAX_REQUEST_BYTES
+        is_small = isinstance(data, bytes) and len(data) <= MAX_QUERY_BYTES
         return self._callers > 1 and is_small and not self._is_stalled()
 
     def _is_stalled(self) -> bool:

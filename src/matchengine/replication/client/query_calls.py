@@ -14,18 +14,23 @@ from matchengine.v1.machine_pb2_grpc import MachineStub
 
 
 class QueryCalls:
-    """A :class:`gathered_queries.QueryTransport` that asks the ``leader`` first."""
+    """A :class:`gathered_queries.QueryTransport` that asks each new ``leader`` first, while that node leads."""
 
     def __init__(self, reads: ReadsInTurn, leader: Callable[[], str]) -> None:
         self._reads = reads
         self._leader = leader
+        self._followed = ""
         #: The routes of the calls in flight, oldest first.
         self._routes: dict[ReadRoute, None] = {}
 
     async def send(self, request: QueryRequest, timeout_s: float) -> QueryResponse:
         """The first response of a node; raises as :meth:`ReadsInTurn.ask`."""
+        # A session without commands learns of a new leader late, while the former one may be taking a long snapshot.
+        if self._leader() != self._followed:
+            self._followed = self._leader()
+            self._reads = self._reads.beginning_at(self._followed)
         reads = self._reads
-        order = reads.next_nodes(self._leader())
+        order = reads.next_nodes()
         route = ReadRoute(order, reads.next_nodes, timeout_s, asyncio.get_running_loop().time())
         self._routes[route] = None
         try:

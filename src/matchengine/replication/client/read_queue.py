@@ -11,7 +11,7 @@ from functools import partial
 from itertools import islice
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from matchengine.replication.contracts.reads import MAX_READS
+from matchengine.replication.contracts.reads import MAX_READS, MAX_REQUEST_BYTES
 
 R = TypeVar("R")
 
@@ -53,14 +53,21 @@ class ReadQueue(Generic[R]):
         return bool(self._unsent)
 
     def add(self, method: str, request: bytes, timeout_s: float, done: Callable[[R], None]) -> None:
-        """Begin a read, whose result ``done`` gets."""
+        """Begin a read of up to MAX_REQUEST_BYTES, whose result ``done`` gets."""
         self.last_id = number = self.last_id + 1
         self._unsent[number] = QueuedRead(number, method, request, timeout_s)
         self._open[number] = done, self._later(timeout_s, partial(self.settle, number, self._timed_out))
 
     def next_message(self) -> list[QueuedRead]:
         """Take the reads that are sent next, oldest first."""
-        return [self._unsent.pop(number) for number in list(islice(self._unsent, MAX_READS))]
+        reads: list[QueuedRead] = []
+        size = 0
+        for read in list(islice(self._unsent.values(), MAX_READS)):
+            size += len(read.request)
+            if size > MAX_REQUEST_BYTES:
+                break
+            reads.append(self._unsent.pop(read.id))
+        return reads
 
     def settle(self, number: int, result: R) -> None:
         """End the read with this id, unless it has ended."""

@@ -7,5 +7,5 @@ from typing import Final
 #: The most reads in one message of a client, and its largest size.
 MAX_READS: Final = 128
 MAX_MESSAGE_BYTES: Final = 256 * 1024
-#: A client makes a call of its own for a larger request, so that a full message keeps to its size.
-MAX_REQUEST_BYTES: Final = 1536
+#: The requests of one message together, which leaves room for its other fields.  A larger one gets a call of its own.
+MAX_REQUEST_BYTES: Final = 192 * 1024

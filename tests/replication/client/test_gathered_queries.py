@@ -1,0 +1,133 @@
+"""Queries that share a request keep their own answer, error, timeout and cancellation."""
+
+import asyncio
+
+import pytest
+
+from matchengine import NoLeaderError, RefusedError, StoppedError
+from matchengine.replication.client import gathered_queries
+from matchengine.replication.client.gathered_queries import MAX_GATHERED, MAX_QUERY_BYTES, GatheredQueries
+from matchengine.v1.machine_pb2 import QueryResponse
+
+LONG_S = 600
+
+
+class Nodes:
+    """A transport whose responses the test gives."""
+
+    def __init__(self):
+        self.queries = GatheredQueries(self)
+        self.requests = asyncio.Queue()
+        self.callers = []
+
+    async def send(self, request, _timeout_s):
+        response = asyncio.get_running_loop().create_future()
+        self.requests.put_nowait(([request.query, *request.further], response))
+        return await response
+
+    async def timeout_error(self, timeout_s):
+        return NoLeaderError(f"nothing within {timeout_s} s")
+
+    def ask(self, *queries, timeout_s=LONG_S):
+        callers = [asyncio.create_task(self.queries.ask(each, timeout_s)) for each in queries]
+        self.callers += callers
+        return callers
+
+    async def expect(self, *queries):
+        sent, response = await self.requests.get()
+        assert sent == [*queries]
+        return response
+
+
+@pytest.fixture
+async def nodes(monkeypatch):
+    """One query is in flight, so later ones are gathered."""
+    monkeypatch.setattr(gathered_queries, "ATTEMPT_S", LONG_S)
+    nodes = Nodes()
+    nodes.ask(b"lone")
+    await nodes.expect(b"lone")
+    yield nodes
+    for caller in nodes.callers:
+        caller.cancel()
+    await nodes.queries.stop(StoppedError("the test is over"))
+
+
+async def test_a_query_never_joins_a_request_that_was_sent_before_it_began(nodes):
+    early = nodes.ask(b"a", b"a")
+    first = await nodes.expect(b"a", b"a")
+    late = nodes.ask(b"a")
+    second = await nodes.expect(b"a")
+    first.set_result(QueryResponse(answers=[b"old", b"old"]))
+    second.set_result(QueryResponse(answer=b"new"))
+    assert await asyncio.gather(*early, *late) == [b"old", b"old", b"new"]
+
+
+async def test_what_the_node_has_left_is_sent_again_unless_it_was_cancelled(nodes):
+    a, b, c, d = nodes.ask(b"a", b"b", b"c", b"d")
+    response = await nodes.expect(b"a", b"b", b"c", b"d")
+    d.cancel()
+    response.set_result(QueryResponse(answers=[b"", b""], refusals={0: "no such key"}))
+    with pytest.raises(RefusedError, match="no such key"):
+        await a
+    assert await b == b""
+    (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))
+    assert await c == b"C"
+
+
+async def test_queries_that_an_older_node_ignores_are_sent_singly(nodes):
+    callers = nodes.ask(b"a", b"b", b"c")
+    response = await nodes.expect(b"a", b"b", b"c")
+    response.set_result(QueryResponse(answer=b"A"))
+    for query in (b"b", b"c"):
+        (await nodes.expect(query)).set_result(QueryResponse(answer=query.upper()))
+    assert await asyncio.gather(*callers) == [b"A", b"B", b"C"]
+
+
+async def test_a_refused_request_fails_only_the_query_at_fault(nodes):
+    bad, good = nodes.ask(b"bad", b"good")
+    (await nodes.expect(b"bad", b"good")).set_exception(RefusedError("no such key"))
+    (await nodes.expect(b"bad")).set_exception(RefusedError("no such key"))
+    (await nodes.expect(b"good")).set_result(QueryResponse(answer=b"yes"))
+    assert await good == b"yes"
+    with pytest.raises(RefusedError, match="no such key"):
+        await bad
+
+
+async def test_a_query_that_is_large_or_not_bytes_stays_out_of_the_others_request(nodes):
+    large = bytes(MAX_QUERY_BYTES + 1)
+    text, *_ = nodes.ask("text", large, *[b"a"] * (MAX_GATHERED + 1))
+    await nodes.expect(large)
+    await nodes.expect(*[b"a"] * MAX_GATHERED)
+    await nodes.expect(b"a")
+    with pytest.raises(TypeError):
+        await text
+
+
+async def test_each_query_has_its_own_timeout(nodes):
+    (patient,) = nodes.ask(b"a")
+    (hasty,) = nodes.ask(b"b", timeout_s=0.001)
+    response = await nodes.expect(b"a", b"b")
+    with pytest.raises(NoLeaderError, match=r"nothing within 0\.001 s"):
+        await hasty
+    response.set_result(QueryResponse(answers=[b"A", b"B"]))
+    assert await patient == b"A"
+
+
+async def test_a_request_ends_when_all_its_callers_have_given_up(nodes):
+    callers = nodes.ask(b"a", b"b")
+    response = await nodes.expect(b"a", b"b")
+    for caller in reversed(callers):
+        caller.cancel()
+        await asyncio.wait([caller])
+    await asyncio.wait([response])
+    assert response.cancelled()
+
+
+async def test_new_queries_do_not_wait_behind_requests_that_hang(nodes, monkeypatch):
+    for query in (b"a", b"b"):
+        nodes.ask(query)
+        await nodes.expect(query)
+    monkeypatch.setattr(gathered_queries, "ATTEMPT_S", 0)
+    (new,) = nodes.ask(b"c")
+    (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))
+    assert await new == b"C"
