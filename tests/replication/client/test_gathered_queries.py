@@ -56,8 +56,8 @@ async def test_a_query_never_joins_a_request_that_was_sent_before_it_began(nodes
     early = nodes.ask(b"a", b"a")
     first = await nodes.expect(b"a", b"a")
     late = nodes.ask(b"a")
-    second = await nodes.expect(b"a")
     first.set_result(QueryResponse(answers=[b"old", b"old"]))
+    second = await nodes.expect(b"a")
     second.set_result(QueryResponse(answer=b"new"))
     assert await asyncio.gather(*early, *late) == [b"old", b"old", b"new"]
 
@@ -95,10 +95,10 @@ async def test_a_refused_request_fails_only_the_query_at_fault(nodes):
 
 async def test_a_query_that_is_large_or_not_bytes_stays_out_of_the_others_request(nodes):
     large = bytes(MAX_QUERY_BYTES + 1)
-    text, *_ = nodes.ask("text", large, *[b"a"] * (MAX_GATHERED + 1))
+    text, *_ = nodes.ask("text", large, *[b"a"] * (2 * MAX_GATHERED))
     await nodes.expect(large)
     await nodes.expect(*[b"a"] * MAX_GATHERED)
-    await nodes.expect(b"a")
+    await nodes.expect(*[b"a"] * MAX_GATHERED)
     with pytest.raises(TypeError):
         await text
 
@@ -124,9 +124,8 @@ async def test_a_request_ends_when_all_its_callers_have_given_up(nodes):
 
 
 async def test_new_queries_do_not_wait_behind_requests_that_hang(nodes, monkeypatch):
-    for query in (b"a", b"b"):
-        nodes.ask(query)
-        await nodes.expect(query)
+    nodes.ask(b"a", b"b")
+    await nodes.expect(b"a", b"b")
     monkeypatch.setattr(gathered_queries, "ATTEMPT_S", 0)
     (new,) = nodes.ask(b"c")
     (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))

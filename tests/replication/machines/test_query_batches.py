@@ -7,6 +7,7 @@ from itertools import count
 import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Words, served_by
+from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from matchengine import Client, NoLeaderError, RefusedError, StoppedError
@@ -43,6 +44,7 @@ def test_a_batch_ends_after_its_time_or_size_but_has_at_least_one_answer():
     assert answer_batch([half] * 9, bytes, lambda: 0) == ([half] * 2, {})
 
 
+@on_each_backend
 async def test_concurrent_queries_get_their_own_results_and_errors(single, settings):
     (node,) = await single.start(members=single.members, **settings)
     async with node.client(timeout_s=TIMEOUT_S) as client:

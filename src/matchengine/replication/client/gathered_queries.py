@@ -52,7 +52,9 @@ class GatheredQueries:
 
     def __init__(self, transport: QueryTransport) -> None:
         self._transport = transport
-        self._gathering = Gathering(self._send, max_room=MAX_GATHERED)
+        # A confirmation costs as much as dozens of queries.  With two requests in flight, callers would stay in two
+        # groups, and each group would pay for one.
+        self._gathering = Gathering(self._send, max_in_flight=1, max_room=MAX_GATHERED)
         self._callers = 0
         #: When each gathered request in flight was sent, oldest first.
         self._sent_s: list[float] = []
