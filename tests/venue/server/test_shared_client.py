@@ -21,7 +21,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import CloseSessionRequest, ListSessionsRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client.windows import Window
-from matchengine.venue.server import exchange_services, order_entry
+from matchengine.venue.server import exchange_services, id_admission, order_entry
+from matchengine.venue.server.node_exchange import engine_of
 
 
 @pytest.fixture
@@ -127,6 +128,32 @@ async def test_a_request_whose_reports_were_not_kept_is_not_executed_again(worke
         with pytest.raises(error, match="request_id: "):
             await buy(other, "a")
         assert await sold(one) == 1
+
+
+async def test_a_heavy_caller_exhausts_only_its_own_share_of_ids(workers, monkeypatch):
+    async def flood(call, executed):
+        for number in range(100):
+            executed.append(await call(str(number)))
+
+    orders, deposits = [], []
+    async with workers() as (heavy, light, node):
+        limit_memory(node, first_answers_bytes=40_000, first_answer_bytes=1000)
+        monkeypatch.setattr(type(node.machine), "limits", node.machine._first_answers._limits)
+        monkeypatch.setattr(id_admission, "caller_identity", lambda: "heavy")
+        monkeypatch.setattr(id_admission, "leader_time_ns", lambda _: node.machine.time)
+        await light.add_asset("USD", 2)
+        first = await buy(heavy, "first")
+        with pytest.raises(BusyError, match="its whole share"):
+            await flood(lambda name: buy(heavy, name), orders)
+        with pytest.raises(BusyError, match="its whole share"):
+            await flood(lambda name: heavy.deposit(8, "USD", "1", request_id=name), deposits)
+        assert await buy(heavy, "first") == first
+        await buy(heavy)
+        monkeypatch.setattr(id_admission, "caller_identity", lambda: "light")
+        await buy(light, "light")
+        assert await sold(light) == len(orders) + 3
+        await light.deposit(8, "USD", "1", request_id="light")
+        assert engine_of(node).balance(8, 1).free == 100 * (len(deposits) + 1)
 
 
 async def test_a_late_call_leaves_its_id_free_and_a_late_repetition_gets_the_reports(workers, monkeypatch):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final
 
+from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
 from matchengine.replication.sessions.request_table import KEY_BYTES
 
@@ -49,6 +50,11 @@ def names_for(identity: str, names: list[bytes]) -> list[bytes]:
     return [b"\0" + name[1:] if name.startswith(_PRIVATE) and not name.startswith(mark) else name for name in names]
 
 
+def has_request_ids(identity: str, names: list[bytes]) -> bool:
+    """Whether a caller's batch with these keys has request ids.  The keys of a gateway's requests are not private."""
+    return _mark_of(identity) in b"".join(names)
+
+
 def _mark_of(identity: str) -> bytes:
     return _PRIVATE + blake2b(identity.encode(), digest_size=_IDENTITY_BYTES).digest()
 
@@ -61,6 +67,14 @@ def used_for_another(request_id: str) -> InvalidArgumentError:
     return InvalidArgumentError(
         f"request_id: {request_id[:_SHOWN]!r} was used for another command, which was executed; this call has "
         "changed nothing. If it repeats that request, read the state for the outcome; a new request needs a new id"
+    )
+
+
+def above_share() -> BusyError:
+    """The error for a new id that the exchange has refused."""
+    return BusyError(
+        f"request_id: this caller's ids and results of the last {REMEMBERED_S} s take its whole share of the "
+        "cluster's memory for ids; try again later"
     )
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, deque
 from itertools import takewhile
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_ids import REMEMBERED_S
@@ -22,6 +22,13 @@ from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, KeptAnswer, b
 
 #: A lone caller gets seven eighths of the memory.
 _MAX_HELD_PER_FREE: Final = 7
+
+
+class Reservation(NamedTuple):
+    """A command in flight, with the names of its keys."""
+
+    caller: str
+    names: frozenset[bytes]
 
 
 class IdShares:
@@ -34,15 +41,16 @@ class IdShares:
         self._recent: deque[tuple[KeptAnswer, str | None]] = deque()
         self._newest: KeptAnswer | None = None
         self._held_bytes: Counter[str | None] = Counter()
-        #: The callers of the commands in flight, by the names of their keys.
-        self._reserved: dict[bytes, str] = {}
+        self._reserved: list[Reservation] = []
+        self._reserved_bytes: Counter[str] = Counter()
         self._released = asyncio.Event()
 
-    def try_reserve(self, caller: str, name: bytes, now_ns: int) -> bool:
-        """Reserve room for a key; False if commands in flight must end first, and BusyError if that cannot help."""
+    def try_reserve(self, reservation: Reservation, now_ns: int) -> bool:
+        """Reserve room for keys; False if commands in flight must end first, and BusyError if that cannot help."""
         self.update(now_ns)
         limits = self._machine.limits
-        largest_bytes = limits.first_answer_bytes + OVERHEAD_BYTES
+        caller = reservation.caller
+        largest_bytes = self._largest_bytes(reservation)
         held_bytes = self._held_bytes[caller]
         free_bytes = limits.first_answers_bytes - self.recent_bytes - largest_bytes
         if held_bytes > _MAX_HELD_PER_FREE * free_bytes:
@@ -50,17 +58,19 @@ class IdShares:
                 f"request_id: this caller's ids and results of the last {REMEMBERED_S} s take {held_bytes} bytes, "
                 f"which is its whole share of {limits.first_answers_bytes // 2**20} MiB; try again later"
             )
-        held_bytes += largest_bytes * list(self._reserved.values()).count(caller)
-        free_bytes -= largest_bytes * len(self._reserved)
+        held_bytes += self._reserved_bytes[caller]
+        free_bytes -= self._reserved_bytes.total()
         if held_bytes > _MAX_HELD_PER_FREE * free_bytes:
             return False
-        self._reserved[name] = caller
+        self._reserved.append(reservation)
+        self._reserved_bytes[caller] += largest_bytes
         return True
 
-    def release(self, name: bytes) -> None:
-        """Replace the reservation of a command that has ended by what its key takes."""
+    def release(self, reservation: Reservation) -> None:
+        """Replace the reservation of a command that has ended by what its keys take."""
         self._count_new_keys()
-        del self._reserved[name]
+        self._reserved.remove(reservation)
+        self._reserved_bytes -= Counter({reservation.caller: self._largest_bytes(reservation)})
         self._released.set()
 
     async def wait_for_release(self) -> None:
@@ -75,6 +85,9 @@ class IdShares:
             kept, caller = self._recent.popleft()
             self._add(caller, -bytes_of(kept))
 
+    def _largest_bytes(self, reservation: Reservation) -> int:
+        return self._machine.limits.first_answer_bytes + OVERHEAD_BYTES * len(reservation.names)
+
     def _count_new_keys(self) -> None:
         answers = self._machine.kept_answers
         new = list(takewhile(lambda kept: kept is not self._newest, reversed(answers)))
@@ -84,7 +97,7 @@ class IdShares:
             self._held_bytes.clear()
             self.recent_bytes = 0
         for kept in reversed(new):
-            caller = self._reserved.get(kept.names[0])
+            caller = next((each.caller for each in self._reserved if kept.names[0] in each.names), None)
             self._recent.append((kept, caller))
             self._add(caller, bytes_of(kept))
             self._newest = kept

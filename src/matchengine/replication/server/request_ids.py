@@ -24,7 +24,7 @@ from matchengine.replication.contracts.levels import KEYED_COMMANDS
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, key_name, result_not_kept, used_for_another
 from matchengine.replication.machines.earlier_json import earlier_json
 from matchengine.replication.server.checks import require_level
-from matchengine.replication.server.id_shares import IdShares
+from matchengine.replication.server.id_shares import IdShares, Reservation
 from matchengine.replication.server.own_session import OwnSession
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
@@ -76,6 +76,7 @@ class RequestIds:
     ) -> SessionAnswer:
         await require_level(self._node, "request_id", library=KEYED_COMMANDS)
         caller = caller_identity() or CLIENT.get()
+        reservation = Reservation(caller, frozenset([name]))
         async with self._turns.setdefault(caller, asyncio.Lock()):
             while True:
                 await self._repair_time()
@@ -85,13 +86,13 @@ class RequestIds:
                     return self._repeated(request_id, first, normal_form)
                 if self._machine.forgotten_ns != self._repaired_forgotten_ns:
                     require_recent_keys(self._node)
-                if self._shares.try_reserve(caller, name, _now_ns(self._node)):
+                if self._shares.try_reserve(reservation, leader_time_ns(self._node)):
                     break
                 await self._shares.wait_for_release()
         try:
             return await session.execute(payload, new_key(self._node, name, checksum_of(normal_form)))
         finally:
-            self._shares.release(name)
+            self._shares.release(reservation)
 
     async def _repair_time(self) -> None:
         """After a wrong clock, the log's time stands still and keys do not age.  Set it back before they fill up."""
@@ -147,15 +148,16 @@ def require_recent_keys(node: RaftNode) -> None:
 def new_key(node: RaftNode, name: bytes, checksum: int) -> IdempotencyKey:
     """The key for an id that the leader does not know."""
     # Rounded up, because a key from before a repair of time may count as forgotten.
-    made_ms = _now_ns(node) // _MILLISECOND_NS + 1
+    made_ms = leader_time_ns(node) // _MILLISECOND_NS + 1
     return IdempotencyKey(name, made_ms * _MILLISECOND_NS + checksum)
 
 
 def _wait_s(node: RaftNode) -> float:
     """How long it takes until all forgotten keys are older than REMEMBERED_S."""
     forgotten_ns = sessions_of(node).forgotten_ns
-    return REMEMBERED_S - (_now_ns(node) - forgotten_ns) / 1e9 if forgotten_ns else 0
+    return REMEMBERED_S - (leader_time_ns(node) - forgotten_ns) / 1e9 if forgotten_ns else 0
 
 
-def _now_ns(node: RaftNode) -> int:
+def leader_time_ns(node: RaftNode) -> int:
+    """The time by which the leader judges the age of keys."""
     return max(node.group.now_ns(), sessions_of(node).time)

@@ -19,10 +19,11 @@ from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.session import SessionClient
-from matchengine.replication.ingress.request_ids import REMEMBERED_S, used_for_another
+from matchengine.replication.ingress.request_ids import REMEMBERED_S, above_share, used_for_another
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import LimitArguments, LimitsChange, RuleArguments, decimal_text, whole_number
@@ -286,6 +287,8 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         response = await self._unary_call("FundWithOptions", request, hint)
         if response.request_id_reused:
             raise used_for_another(request.request_id)
+        if response.status == SESSION_STATUS_LATE:
+            raise above_share()
         return list(response.outcomes)
 
     async def _fund_in_batches(self, waiting: Sequence[pb.Funding]) -> list[pb.FundingOutcome]:

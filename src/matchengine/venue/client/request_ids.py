@@ -5,7 +5,8 @@ contents, whose row is empty.  A repetition is unchanged if the first responses 
 
 An id does not say when it was first used, so both keys claim to be REMEMBERED_S old.  The cluster then executes an
 unknown id only if it has forgotten nothing newer.  Each batch begins with an empty row that has the true time, because
-the cluster remembers a batch by its newest row.
+the cluster remembers a batch by its newest row.  That row has no deadline, so it is late only if the leader has refused
+the batch because the client has used up its share of the memory for ids.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from matchengine.errors import BusyError, RefusedError
 from matchengine.replication.client.session import ClientSession, Prepared
 from matchengine.replication.ingress.request_ids import (
     REMEMBERED_S,
+    above_share,
     key_name,
     private_name,
     result_not_kept,
@@ -131,11 +133,12 @@ class RequestIds:
             return
         is_first_slice = not executed.callers
         if is_first_slice:
+            is_above_share = response.statuses[0] == SESSION_STATUS_LATE
             for caller, status in zip(callers, response.statuses[1::2], strict=True):
                 if status == SESSION_STATUS_KEY_USED:
                     caller.is_repetition = True
                 elif status == SESSION_STATUS_LATE:
-                    caller.fail(too_late())
+                    caller.fail(above_share() if is_above_share else too_late())
                 else:
                     executed.callers.append(caller)
         if executed.callers:

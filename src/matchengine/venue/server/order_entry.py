@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import grpc
 from msgspec.structs import replace
 
-from matchengine.errors import ForbiddenError, NotLeaderError
+from matchengine.errors import BusyError, ForbiddenError, NotLeaderError
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -48,6 +48,7 @@ from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.ingress.request_ids import has_request_ids
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
@@ -68,6 +69,7 @@ from matchengine.venue.server.batches import OrderRate, check_gateway_orders, ch
 from matchengine.venue.server.funding_ids import fund_once
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
+from matchengine.venue.server.id_admission import IdAdmission
 from matchengine.venue.server.instrument_lists import lacking_instruments
 from matchengine.venue.server.instrument_rules import (
     check_daily_times,
@@ -108,10 +110,11 @@ _Change = TypeVar("_Change", pb.AssetsChangeResponse, pb.BustResponse)
 class _Batches:
     """See :class:`matchengine.replication.ingress.contracts.Commands`."""
 
-    def __init__(self, node: RaftNode, requests: SessionRequests, rate: OrderRate) -> None:
+    def __init__(self, node: RaftNode, requests: SessionRequests, rate: OrderRate, ids: IdAdmission) -> None:
         self._node = node
         self._requests = requests
         self._rate = rate
+        self._ids = ids
         #: Counts the changes of leadership; ``_caught_up_in`` is that count at the last linearizable read.
         self._leadership, self._caught_up_in = 0, -1
         node.on_leadership(self._leadership_changed)
@@ -153,11 +156,18 @@ class _Batches:
         await self.caught_up()
         if (delay_s := self._rate.take(request.session_id, sum(table.sizes))) > 0:
             await asyncio.sleep(delay_s)
+        propose = partial(self._requests.propose, request, request.packed)
         if self._knows_later_listing(request.listing):
-            return await self._requests.propose(request, request.packed, table=all_late(table))
+            return await propose(table=all_late(table))
         table = replace(table, deadlines=self._node.group.clock.deadlines_in_log(table.deadlines))
         table = sessions_of(self._node).with_keys_in_use(table)
-        return await self._requests.propose(request, request.packed, table=table)
+        if not has_request_ids(CALLER.get(), table.keys):
+            return await propose(table=table)
+        try:
+            return await self._ids.propose(table.keys, partial(propose, table=table))
+        except BusyError:
+            # An error would hold up the whole session.  In a late batch, repetitions are still recognized.
+            return await propose(table=all_late(table))
 
     async def _deadline(self, deadline_ns: int) -> int:
         require_positive("deadline", deadline_ns)
@@ -303,7 +313,8 @@ class OrderEntryService(OrderEntryServicer):
     def __init__(self, node: RaftNode, rate: OrderRate) -> None:
         self._node = node
         self._requests = SessionRequests(node, sessions_of(node))
-        self._batches = _Batches(node, self._requests, rate)
+        self._ids = IdAdmission(node)
+        self._batches = _Batches(node, self._requests, rate, self._ids)
 
     @unary
     async def Submit(self, request: pb.SubmitRequest) -> pb.SubmitResponse:
@@ -486,7 +497,7 @@ class OrderEntryService(OrderEntryServicer):
         self, request: pb.FundWithOptionsRequest, packed: bytes, response: pb.FundResponse
     ) -> list[MoneyOutcome]:
         """The same with a request id.  A reused id is no gRPC error, because the request has used its sequence."""
-        reply, response.request_id_reused = await fund_once(self._node, self._requests, request, packed)
+        reply, response.request_id_reused = await fund_once(self._node, self._requests, self._ids, request, packed)
         response.sequence = request.sequence
         response.status = wire_status(reply.status)
         if response.request_id_reused or reply.status is not SESSION_OK:

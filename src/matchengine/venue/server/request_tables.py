@@ -25,7 +25,8 @@ from matchengine.venue.server.translation import used_sequence
 
 #: For a batch of which no request was executed.
 _NO_REPORTS: Final = pack_answer(b"", 0)
-_LONG_AGO_NS: Final = 1
+#: A deadline that every command misses.
+LONG_AGO_NS: Final = 1
 
 
 def checked_table(request: pb.SubmitRequest) -> RequestTable:
@@ -52,7 +53,7 @@ def checked_table(request: pb.SubmitRequest) -> RequestTable:
 
 def all_late(table: RequestTable) -> RequestTable:
     """The table for a batch that must not be executed.  A late request uses no key, and never reaches the exchange."""
-    return msgspec.structs.replace(table, deadlines=[_LONG_AGO_NS] * len(table.sizes))
+    return msgspec.structs.replace(table, deadlines=[LONG_AGO_NS] * len(table.sizes))
 
 
 def take_statuses(request: pb.SubmitRequest, reply: SessionAnswer) -> tuple[bytes, SessionAnswer]:
