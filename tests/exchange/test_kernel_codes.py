@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from matchengine.exchange import client_ids, full_reports, layout, levels, snapshot, types
+from matchengine.exchange import client_ids, full_reports, layout, levels, recent_trades, snapshot, types
 from matchengine.exchange.reference import snapshot_records
 
 SOURCE = (Path(types.__file__).parent / "kernel" / "codes.pxd").read_text()
@@ -17,7 +17,7 @@ CODES = {
 #: C has one namespace for the members of all enumerations.
 PREFIXES = {"ExecType": "EXEC_", "OrdStatus": "STATUS_", "Trail": "TRAIL_", "Peg": "PEG_", "Liquidity": "LIQUIDITY_"}
 PREFIXES["MovementKind"] = "MOVEMENT_"
-MODULES = (types, layout, levels, client_ids, full_reports, snapshot, snapshot_records)
+MODULES = (types, layout, levels, client_ids, full_reports, recent_trades, snapshot, snapshot_records)
 
 
 def _python(name):

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
         OpenOrder,
         Position,
     )
+    from matchengine.exchange.recent_trades import RecentTrade
     from matchengine.exchange.snapshot import ExchangeSnapshotReader
 
 _CHUNK_BYTES: Final = 2**20 - ANSWER_HEADER_BYTES
@@ -181,6 +182,9 @@ class Books(OpenOrders, Protocol):
         The new book has no assets.
         """
 
+    def set_recent_trades(self, instrument: int, trades: list[RecentTrade]) -> None:
+        """Replace the latest trades of an instrument."""
+
     def raise_level(self, level: int, time: int) -> None:
         """Put a higher feature level in force."""
 
@@ -302,6 +306,9 @@ class Books(OpenOrders, Protocol):
 
     def last_price(self, instrument: int) -> int:
         """The price of the last trade, or 0."""
+
+    def recent_trades(self, instrument: int) -> list[RecentTrade]:
+        """The latest trades, the oldest first; see :mod:`.recent_trades`."""
 
     def rule(self, instrument: int, rule: int) -> int:
         """The value of a rule, or 0."""

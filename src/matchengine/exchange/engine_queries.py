@@ -28,6 +28,7 @@ from matchengine.exchange.queries import (
     Position,
     Quote,
 )
+from matchengine.exchange.recent_trades import median_price
 from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
     MAX_INT64,
@@ -180,6 +181,10 @@ class EngineQueries:
     def last_price(self, instrument: int) -> int:
         """The price of the last trade, or 0."""
         return self._books.last_price(self._known(instrument))
+
+    def median_price(self, instrument: int) -> int:
+        """The median price of the latest trades, or 0 if it is unknown; see :mod:`.recent_trades`."""
+        return median_price(self._books.recent_trades(self._known(instrument)), self.is_busted)
 
     def rule(self, instrument: int, rule: Rule) -> int:
         """The value of an instrument's rule, or 0."""

@@ -15,7 +15,7 @@ from matchengine.exchange.layout import (
     MAX_INSTRUMENTS,
     MAX_SYMBOL_BYTES,
 )
-from matchengine.exchange.types import Listing, Reason, Unit
+from matchengine.exchange.types import MAX_INT64, Listing, Reason, Unit
 
 _FIRST_SYMBOL_CHARACTER = 0x21
 _LAST_SYMBOL_CHARACTER = 0x7E
@@ -49,6 +49,15 @@ class Instrument(msgspec.Struct, frozen=True, gc=False):
 def max_instruments(level: int) -> int:
     """How many instruments an exchange can have at a feature level, delisted ones included."""
     return MAX_INSTRUMENTS if level >= levels.MORE_LISTINGS else _MAX_EARLIER_INSTRUMENTS
+
+
+def nearest(value: int, units: Ratios, unit: Unit) -> int:
+    """The nearest possible number in other units; only 0 becomes 0."""
+    if not value:
+        return 0
+    multipliers, divisors = units
+    rounded = (2 * value * multipliers[unit] + divisors[unit]) // (2 * divisors[unit])
+    return min(max(rounded, 1), MAX_INT64)
 
 
 def ratios(old: Instrument, new: Instrument) -> Ratios:

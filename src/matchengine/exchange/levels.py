@@ -147,5 +147,7 @@ FUNDING_GROUPS: Final = 12
 LISTING_WITH_ASSETS: Final = 12
 #: New positions sum their fees in the base asset, and new futures wallets what they have not earned by trading.
 PROFIT_TOTALS: Final = 12
+#: Each instrument keeps its latest trades, for their median price.
+MEDIAN_PRICES: Final = 12
 #: An exchange can have more than 4,096 instruments, and more than 4,096 assets.
 MORE_LISTINGS: Final = 12

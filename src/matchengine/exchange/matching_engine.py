@@ -48,6 +48,7 @@ from matchengine.exchange.instruments import (
     ratios,
     split_listing,
 )
+from matchengine.exchange.recent_trades import converted_trades, only_median
 from matchengine.exchange.reference.books import ReferenceBooks
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, bounded_chunks, encode_head, encode_header
 from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
@@ -459,22 +460,27 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.ORDERS_ARE_OPEN
         if action == Listing.DELIST:
             self._books.delist(listed.number)
-            self._table.delist(listed.number)
-            self.calendars.relist(listed.number, 0)
+            self._retire(listed.number, 0)
             return listed.number, Reason.NONE
         if len(self._table) == max_instruments(self._level):
             return 0, Reason.TOO_MANY_INSTRUMENTS
         named = self._books.assets(listed.number)
         if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
             return 0, Reason.UNITS_DO_NOT_FIT
+        units = ratios(listed, wanted)
         # Orders that are in flight still name the old number: they are rejected, and not taken for others.
-        if not (yield from self._books.replace_instrument(listed.number, ratios(listed, wanted), self._time)):
+        if not (yield from self._books.replace_instrument(listed.number, units, self._time)):
             return 0, Reason.UNITS_DO_NOT_FIT
         if named is not None:
             self._books.set_assets(wanted.number, named)
-        self._table.delist(listed.number)
-        self.calendars.relist(listed.number, wanted.number)
+        self._books.set_recent_trades(wanted.number, converted_trades(self._books.recent_trades(listed.number), units))
+        self._retire(listed.number, wanted.number)
         return self._table.define(definition, self._level, self.is_delisted)
+
+    def _retire(self, number: int, successor: int) -> None:
+        self._books.set_recent_trades(number, only_median(self._books.recent_trades(number), self.is_busted))
+        self._table.delist(number)
+        self.calendars.relist(number, successor)
 
     def _list_contract(
         self, definition: bytes, terms: ContractTerms, index: int

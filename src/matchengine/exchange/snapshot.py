@@ -11,7 +11,8 @@
                  | steps | unseen | orders of each instrument | waiting stop orders of each instrument | endings
                  | trailing stops of each instrument
     definition = as in the body of a kind-2 batch
-    sequences  = (i64 sequence | i64 last price) of each instrument | u32 accounts | account*
+    sequences  = (i64 sequence | i64 last price | trades) of each instrument | u32 accounts | account*
+    trades     = u32 trades | (u64 trade id | i64 price | i64 quantity)*, the oldest first; from format 13 on
     account    = u32 account | i64 sequence, in the order of the accounts' first reports
     rules      = u32 rules | (u32 instrument | u32 rule | i64 value)*, without those that are 0
     client ids = see :mod:`matchengine.exchange.client_ids`
@@ -81,6 +82,7 @@ from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size, max_instruments
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
+from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, RecentTrade
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
@@ -104,6 +106,7 @@ _COUNTERS: Final = Struct("<QQI")
 _COUNT: Final = Struct("<I")
 _COUNTS: Final = Struct("<HH")
 _BOOK: Final = Struct("<qq")
+TRADE: Final = Struct("<Qqq")
 ENDING: Final = Struct("<Qq")
 TRAIL: Final = Struct("<Qqq")
 _TURN: Final = Struct("<q")
@@ -254,13 +257,20 @@ class ExchangeSnapshotReader:
                 raise ValueError(f"snapshot: instrument {len(table) + 1}: {reason.name}")
         return table
 
-    def books(self) -> Iterator[tuple[int, int]]:
-        """(sequence, last price) of each instrument; both are 0 at level 0."""
+    def books(self) -> Iterator[tuple[int, int, list[RecentTrade]]]:
+        """(sequence, last price, latest trades) of each instrument; the numbers are 0 at level 0."""
         for _ in range(self._instruments):
             sequence, last_price = self._unpack(_BOOK) if self.level >= levels.SEQUENCES else (0, 0)
             if not 0 <= sequence <= _MAX_COUNT or last_price < 0:
                 raise ValueError(f"snapshot: an instrument has the sequence {sequence} and the last price {last_price}")
-            yield sequence, last_price
+            yield sequence, last_price, [*self._recent_trades()]
+
+    def _recent_trades(self) -> Iterator[RecentTrade]:
+        for count, (trade_id, price, quantity) in enumerate(self._records(TRADE, levels.MEDIAN_PRICES), 1):
+            is_possible = trade_id <= self.last_trade_id and price > 0 and quantity > 0
+            if count > MAX_RECENT_TRADES or not is_possible:
+                raise ValueError(f"snapshot: the recent trade {trade_id} is impossible, or one too many")
+            yield trade_id, price, quantity
 
     def accounts(self) -> Iterator[tuple[int, int]]:
         """(account, sequence), in the order of the accounts' first reports."""

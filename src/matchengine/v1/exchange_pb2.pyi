@@ -1176,12 +1176,14 @@ class AccountOverview(_message.Message):
     def __init__(self, balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., assets: _Optional[_Iterable[_Union[Asset, _Mapping]]] = ..., instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., max_maker_fee: _Optional[int] = ..., max_taker_fee: _Optional[int] = ..., last_report_time: _Optional[int] = ...) -> None: ...
 
 class InstrumentStatusRequest(_message.Message):
-    __slots__ = ("symbol", "after")
+    __slots__ = ("symbol", "after", "with_median")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    WITH_MEDIAN_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     after: int
-    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
+    with_median: bool
+    def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ..., with_median: _Optional[bool] = ...) -> None: ...
 
 class PhaseChange(_message.Message):
     __slots__ = ("phase", "index", "exchange_time")
@@ -1194,7 +1196,7 @@ class PhaseChange(_message.Message):
     def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
 
 class InstrumentStatusResponse(_message.Message):
-    __slots__ = ("rules", "phase_ends", "last_price", "auction_price", "auction_quantity", "surplus", "surplus_side", "index", "exchange_time", "open", "high", "low", "volume", "instrument", "phase_changes", "sequence", "gap")
+    __slots__ = ("rules", "phase_ends", "last_price", "auction_price", "auction_quantity", "surplus", "surplus_side", "index", "exchange_time", "open", "high", "low", "volume", "instrument", "phase_changes", "sequence", "gap", "median_price")
     RULES_FIELD_NUMBER: _ClassVar[int]
     PHASE_ENDS_FIELD_NUMBER: _ClassVar[int]
     LAST_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -1212,6 +1214,7 @@ class InstrumentStatusResponse(_message.Message):
     PHASE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     GAP_FIELD_NUMBER: _ClassVar[int]
+    MEDIAN_PRICE_FIELD_NUMBER: _ClassVar[int]
     rules: InstrumentRules
     phase_ends: int
     last_price: str
@@ -1229,10 +1232,11 @@ class InstrumentStatusResponse(_message.Message):
     phase_changes: _containers.RepeatedCompositeFieldContainer[PhaseChange]
     sequence: int
     gap: bool
-    def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., phase_changes: _Optional[_Iterable[_Union[PhaseChange, _Mapping]]] = ..., sequence: _Optional[int] = ..., gap: _Optional[bool] = ...) -> None: ...
+    median_price: str
+    def __init__(self, rules: _Optional[_Union[InstrumentRules, _Mapping]] = ..., phase_ends: _Optional[int] = ..., last_price: _Optional[str] = ..., auction_price: _Optional[str] = ..., auction_quantity: _Optional[str] = ..., surplus: _Optional[str] = ..., surplus_side: _Optional[_Union[Side, str]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., volume: _Optional[str] = ..., instrument: _Optional[_Union[Instrument, _Mapping]] = ..., phase_changes: _Optional[_Iterable[_Union[PhaseChange, _Mapping]]] = ..., sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., median_price: _Optional[str] = ...) -> None: ...
 
 class Instrument(_message.Message):
-    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted", "assets", "contract_asset", "final_price")
+    __slots__ = ("instrument", "symbol", "tick_size", "lot_size", "delisted", "assets", "contract_asset", "final_price", "final_median_price")
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     TICK_SIZE_FIELD_NUMBER: _ClassVar[int]
@@ -1241,6 +1245,7 @@ class Instrument(_message.Message):
     ASSETS_FIELD_NUMBER: _ClassVar[int]
     CONTRACT_ASSET_FIELD_NUMBER: _ClassVar[int]
     FINAL_PRICE_FIELD_NUMBER: _ClassVar[int]
+    FINAL_MEDIAN_PRICE_FIELD_NUMBER: _ClassVar[int]
     instrument: int
     symbol: str
     tick_size: str
@@ -1249,7 +1254,8 @@ class Instrument(_message.Message):
     assets: InstrumentAssets
     contract_asset: str
     final_price: str
-    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., contract_asset: _Optional[str] = ..., final_price: _Optional[str] = ...) -> None: ...
+    final_median_price: str
+    def __init__(self, instrument: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., delisted: _Optional[bool] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., contract_asset: _Optional[str] = ..., final_price: _Optional[str] = ..., final_median_price: _Optional[str] = ...) -> None: ...
 
 class TotalsRequest(_message.Message):
     __slots__ = ()

@@ -47,7 +47,7 @@ class Nodes:
         found = [each for each in map(self.listing, self.markets) if not (listed_only and each.delisted)]
         return pb.InstrumentsResponse(instruments=found)
 
-    async def instrument_status(self, symbol):
+    async def instrument_status(self, symbol, **_):
         listing = self.listing(symbol)
         assert not listing.delisted, "nodes refuse this"
         last = self.markets[symbol].get("last")

@@ -1,4 +1,4 @@
-"""Standings outlast delistings, and need no past movements."""
+"""Standings outlast delistings, and need no journal."""
 
 import asyncio
 from decimal import Decimal
@@ -32,6 +32,7 @@ def trade(venue, symbol, quantity, price):
 
 def test_delistings_change_neither_the_asset_nor_a_mark_nor_a_conversion(venue, rank, monkeypatch):
     monkeypatch.setattr(ExchangeReader, "past_movements", None)
+    monkeypatch.setattr(ExchangeReader, "past_trades", None)
     operator = venue.client("alice")
     symbols = [each.symbol for each in venue.reader("alice").instruments().instruments]
     for symbol in symbols:
@@ -59,5 +60,5 @@ def test_each_market_with_a_symbol_counts_at_its_own_price(venue, rank):
             trade(venue, "X-USDT", "1", price)
         operator.delist_instrument("X-USDT")
     ranking = rank()
-    assert [Decimal(row.profit) for row in ranking.rows] == [32, -32]
-    assert "earlier prices of X-USDT: it was listed again, so its marks are its last prices" in ranking.left_out
+    assert [(row.account, Decimal(row.profit)) for row in ranking.rows] == [(2, 32), (1, -32)]
+    assert not [each for each in ranking.left_out if "X-USDT" in each]

@@ -62,7 +62,17 @@ cdef inline uint32_t statistics(const State* state, uint32_t number, Output* out
 cdef inline uint32_t sequences(const State* state, uint32_t number, Output* out) noexcept:
     cdef const Instrument* instrument = instrument_at(state, number)
     (<SavedBook*> extend(out, sizeof(SavedBook)))[0] = SavedBook(instrument.sequence, instrument.last_price)
+    if state.level >= MEDIAN_PRICES:
+        _recent_trades(state, instrument, out)
     return next_instrument(state, number)
+
+
+cdef inline void _recent_trades(const State* state, const Instrument* instrument, Output* out) noexcept:
+    cdef const RecentTrade* trade = trade_at(state, instrument.oldest_trade)
+    memcpy(extend(out, sizeof(uint32_t)), &instrument.trade_count, sizeof(uint32_t))
+    for _ in range(instrument.trade_count):
+        (<SavedTrade*> extend(out, sizeof(SavedTrade)))[0] = SavedTrade(trade.trade_id, trade.price, trade.quantity)
+        trade = trade_at(state, trade.newer)
 
 
 cdef inline uint32_t rules(const State* state, uint32_t number, Output* out) noexcept:

@@ -6,11 +6,11 @@ from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport (
-    admin, blocks, book, check, chunks, commands, freeze, invariants, load, names, rules, texts, views,
+    admin, blocks, book, check, chunks, commands, freeze, invariants, load, names, recent_trades, rules, texts, views,
 )
 from matchengine.exchange.kernel.blocks cimport COUNTED, PLAIN, SIZED, Framing, counted, packed_count
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.pool cimport clear_pool, pool_bytes, row_at
+from matchengine.exchange.kernel.pool cimport clear_pool, pool_bytes, reserve_rows, row_at
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
 
@@ -182,6 +182,14 @@ cdef class Kernel:
         admin.replace(state, old, converted, steps, ratios[Unit.TICKS], ratios[Unit.LOTS], time)
         return True
 
+    def set_recent_trades(self, uint32_t number, trades):
+        cdef Instrument* instrument = names.instrument(&self.state, number)
+        reserve_rows(&self.state.pools.trades, MAX_RECENT_TRADES)
+        while instrument.trade_count:
+            recent_trades.drop_oldest(&self.state, instrument)
+        for trade_id, price, quantity in trades:
+            recent_trades.add(&self.state, instrument, trade_id, price, quantity)
+
     def raise_level(self, int level, int64_t time):
         admin.raise_level(&self.state, level, time)
 
@@ -275,9 +283,12 @@ cdef class Kernel:
     def load_accounts(self, reader):
         cdef State* state = &self.state
         state.last_order_id, state.last_trade_id = reader.last_order_id, reader.last_trade_id
-        for number, (sequence, last_price) in enumerate(reader.books(), 1):
+        for number, (sequence, last_price, trades) in enumerate(reader.books(), 1):
             self.open_book(0)
             names.instrument(state, number).sequence, names.instrument(state, number).last_price = sequence, last_price
+            self.set_recent_trades(number, trades)
+            if not number % PIECE:
+                yield
         for number, day in reader.statistics.items():
             names.instrument(state, number).statistics = Statistics(
                 reader.time // A_DAY, day.open, day.high, day.low, day.volume
@@ -399,6 +410,9 @@ cdef class Kernel:
 
     def last_price(self, uint32_t instrument):
         return names.instrument(&self.state, instrument).last_price
+
+    def recent_trades(self, uint32_t instrument):
+        return recent_trades.listed(&self.state, names.instrument(&self.state, instrument))
 
     def rule(self, uint32_t instrument, size_t rule):
         return names.instrument(&self.state, instrument).rules[rule] if rule < RULES else 0

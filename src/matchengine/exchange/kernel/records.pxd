@@ -118,6 +118,10 @@ cdef packed struct SavedBook:
     uint64_t sequence
     int64_t last_price
 
+cdef packed struct SavedTrade:
+    uint64_t trade_id
+    int64_t price, quantity
+
 cdef packed struct SavedStatistics:
     uint32_t instrument
     int64_t open, high, low, volume

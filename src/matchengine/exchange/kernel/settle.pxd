@@ -2,7 +2,7 @@
 
 from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport money, names, report, reserve, rules
+from matchengine.exchange.kernel cimport money, names, recent_trades, report, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.report cimport Fill
@@ -16,6 +16,8 @@ cdef inline void trade(
     cdef Instrument* instrument = instrument_at(state, taker.instrument)
     cdef Fill fill
     state.last_trade_id += 1
+    if state.level >= MEDIAN_PRICES:
+        recent_trades.note(state, instrument, price, quantity)
     instrument.last_price = price
     _add_to_day(state, instrument, price, quantity)
     fill.price, fill.quantity, fill.settlement.fee = price, quantity, 0

@@ -150,6 +150,11 @@ cdef struct TickTable:
 cdef struct Statistics:
     int64_t day, open, high, low, volume
 
+cdef struct RecentTrade:
+    uint32_t newer
+    uint64_t trade_id
+    int64_t price, quantity
+
 cdef struct Instrument:
     uint32_t number
     # How many of its orders wait for a stop price, are hidden, are only for one auction, and for the day.
@@ -161,6 +166,7 @@ cdef struct Instrument:
     Ladder book[SIDES]
     uint64_t sequence
     int64_t last_price
+    uint32_t oldest_trade, newest_trade, trade_count
     Assets assets
     # Waiting orders by the side of the stops that they are reached with, and those that are not active by their own;
     # the first to be reached first.  Trailing stops by their marks, the first to be passed first.
@@ -182,7 +188,7 @@ cdef struct Change:
 # Functions that treat all pools alike take this for an array.
 cdef struct Pools:
     Ladders ladders
-    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments, tick_tables
+    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments, tick_tables, trades
     # Of the batch under way: the phases that have begun, and the sequences of instruments before their first reports.
     Pool phases, sequences
 
@@ -370,6 +376,10 @@ cdef inline TickTable* tick_table_of(const State* state, const Instrument* instr
     return <TickTable*> state.pools.tick_tables.rows + instrument.tick_table
 
 
+cdef inline RecentTrade* trade_at(const State* state, uint32_t slot) noexcept:
+    return <RecentTrade*> state.pools.trades.rows + slot
+
+
 cdef inline Entry* entry_at(const State* state, uint32_t slot) noexcept:
     return <Entry*> state.pools.entries.rows + slot
 
@@ -456,6 +466,7 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.texts, sizeof(Text))
     open_pool(&pools.instruments, sizeof(Instrument))
     open_pool(&pools.tick_tables, sizeof(TickTable))
+    open_pool(&pools.trades, sizeof(RecentTrade))
     open_pool(&pools.phases, sizeof(Change))
     open_pool(&pools.sequences, sizeof(Change))
     cdef size_t at

@@ -22,6 +22,7 @@ from matchengine.exchange.queries import (
     OpenOrder,
     Position,
 )
+from matchengine.exchange.recent_trades import RecentTrade
 from matchengine.exchange.reference import loading
 from matchengine.exchange.reference.auction_price import auction_result
 from matchengine.exchange.reference.command_flow import CommandFlow
@@ -118,6 +119,9 @@ class ReferenceBooks:
 
     def replace_instrument(self, instrument: int, units: Ratios, time: int) -> Generator[None, None, bool]:
         return _in_pieces(replace_book(self.state, self.state.books[instrument], units, time))
+
+    def set_recent_trades(self, instrument: int, trades: list[RecentTrade]) -> None:
+        self.state.books[instrument].recent_trades = trades.copy()
 
     def raise_level(self, level: int, time: int) -> None:
         state = self.state
@@ -303,6 +307,9 @@ class ReferenceBooks:
 
     def last_price(self, instrument: int) -> int:
         return self.state.books[instrument].last_price
+
+    def recent_trades(self, instrument: int) -> list[RecentTrade]:
+        return self.state.books[instrument].recent_trades.copy()
 
     def rule(self, instrument: int, rule: int) -> int:
         return self.state.books[instrument].rules[rule]

@@ -55,7 +55,7 @@ class FrozenState:
         self._level = state.level
         self._last_turn = state.last_turn
         self._days = {book.instrument: book.statistics(time, state.level) for book in books}
-        self._books = [_BOOK.pack(book.sequence, book.last_price) for book in books]
+        self._books = [_book(book, state.level) for book in books]
         self._rules = [
             snapshot.RULE.pack(book.instrument, rule, value) for book in books for rule, value in book.rules.in_force()
         ]
@@ -266,6 +266,13 @@ def _limits(state: State, account: int) -> list[bytes]:
 def _trails(book: OrderBook) -> list[bytes]:
     orders = chain(book.sides[BUY].trailing, book.sides[SELL].trailing)
     return [snapshot.TRAIL.pack(order.order_id, order.mark, order.distance) for order in orders]
+
+
+def _book(book: OrderBook, level: int) -> bytes:
+    parts = [_BOOK.pack(book.sequence, book.last_price)]
+    if level >= levels.MEDIAN_PRICES:
+        parts += _counted(len(book.recent_trades), (snapshot.TRADE.pack(*trade) for trade in book.recent_trades))
+    return b"".join(parts)
 
 
 def _position(account: int, instrument: int, position: Position, level: int) -> bytes:

@@ -62,10 +62,11 @@ def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[Non
     state.time = reader.time
     state.last_order_id = reader.last_order_id
     state.last_trade_id = reader.last_trade_id
-    for sequence, last_price in reader.books():
+    for sequence, last_price, trades in reader.books():
         book = state.open_book()
         book.sequence = sequence
         book.last_price = last_price
+        book.recent_trades = trades
         yield
     for instrument, statistics in reader.statistics.items():
         state.books[instrument].set_statistics(reader.time, statistics)

@@ -476,9 +476,11 @@ class Matching:
     def _note_trade(self, book: OrderBook, price: int, quantity: int) -> int:
         """Count a trade in the statistics of the day; returns its id."""
         state = self._state
+        state.last_trade_id += 1
+        if state.level >= levels.MEDIAN_PRICES:
+            book.keep_trade(state.last_trade_id, price, quantity)
         if state.level >= levels.SEQUENCES:
             book.note_trade(state.time, state.level, price, quantity)
-        state.last_trade_id += 1
         return state.last_trade_id
 
     def _execute(

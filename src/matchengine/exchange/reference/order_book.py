@@ -10,6 +10,7 @@ import msgspec
 
 from matchengine.exchange import levels
 from matchengine.exchange.queries import DaySummary, InstrumentAssets
+from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, UNKNOWN_TRADES, RecentTrade
 from matchengine.exchange.reference.orders import (
     AT_MARKET,
     BUY,
@@ -89,6 +90,7 @@ class OrderBook:
         self.sequence = 0
         #: The price of the last trade.
         self.last_price = 0
+        self.recent_trades: list[RecentTrade] = []
         #: How many orders are stops or hidden.
         self.waiting = 0
         self._last_place = 0
@@ -308,6 +310,13 @@ class OrderBook:
         """Replace what has traded on the day of a time."""
         self._day = time // A_DAY
         self._statistics = statistics
+
+    def keep_trade(self, trade_id: int, price: int, quantity: int) -> None:
+        """Add a trade to the latest ones, before it sets the last price."""
+        if self.last_price and not self.recent_trades:
+            self.recent_trades.append((UNKNOWN_TRADES, self.last_price, 1))
+        self.recent_trades.append((trade_id, price, quantity))
+        del self.recent_trades[:-MAX_RECENT_TRADES]
 
     def note_trade(self, time: int, level: int, price: int, quantity: int) -> None:
         """Add a trade to the day; the volume stays at the highest number that a snapshot holds."""

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Generator
-from fractions import Fraction
 
 from matchengine.exchange.bounds import RULE_UNITS
-from matchengine.exchange.instruments import Ratios
+from matchengine.exchange.instruments import Ratios, nearest
 from matchengine.exchange.positions import converted
 from matchengine.exchange.queries import DaySummary
 from matchengine.exchange.reference.order_book import OrderBook
@@ -29,10 +28,7 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
         return found
 
     def near(value: int, unit: Unit = Unit.TICKS) -> int:
-        if not value:
-            return 0
-        found = int(Fraction(value * multipliers[unit], divisors[unit]) + Fraction(1, 2))
-        return min(max(found, 1), MAX_INT64)
+        return nearest(value, units, unit)
 
     rules = [(rule, exact(value, RULE_UNITS.get(Rule(rule), Unit.NONE))) for rule, value in old.rules.in_force()]
     steps = [(exact(start, Unit.TICKS), exact(step, Unit.TICKS)) for start, step in old.rules.steps]

@@ -267,9 +267,12 @@ class ExchangeReader:
         found = await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
         return int(found.index)
 
-    async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
-        """Return an instrument's phase and rules and, while an auction collects orders, its indicative result."""
-        request = pb.InstrumentStatusRequest(symbol=symbol)
+    async def instrument_status(self, symbol: str, *, with_median: bool = False) -> pb.InstrumentStatusResponse:
+        """Return an instrument's phase and rules and, while an auction collects orders, its indicative result.
+
+        ``with_median`` adds the ``median_price`` of its last 100 trades, if all were made at machine level 12 or above.
+        """
+        request = pb.InstrumentStatusRequest(symbol=symbol, with_median=with_median)
         return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=self._timeout_s))
 
     async def account_status(

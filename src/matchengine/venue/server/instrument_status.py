@@ -125,9 +125,16 @@ def wire_instrument(engine: MatchingEngine, instrument: Instrument) -> pb.Instru
         lot_size=format_quantity(instrument, 1),
         delisted=is_delisted,
         final_price=format_price(instrument, final_price) if final_price else "",
+        final_median_price=wire_median(engine, instrument) if is_delisted else "",
         assets=_wire_assets(engine, instrument),
         contract_asset=market.contract.asset.symbol if market else "",
     )
+
+
+def wire_median(engine: MatchingEngine, instrument: Instrument) -> str:
+    """The median price of an instrument's latest trades; empty if it is unknown."""
+    median = engine.median_price(instrument.number)
+    return format_price(instrument, median) if median else ""
 
 
 def _wire_assets(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentAssets | None:

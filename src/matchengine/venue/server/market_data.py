@@ -38,7 +38,7 @@ from matchengine.venue.server.accounts import require_account, require_order, wi
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_lists import requested_instruments
-from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
+from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument, wire_median
 from matchengine.venue.server.lifetime_limits import lifetime_limits
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
@@ -242,7 +242,10 @@ class MarketDataService(MarketDataServicer):
     async def InstrumentStatus(self, request: pb.InstrumentStatusRequest) -> pb.InstrumentStatusResponse:
         """Phase, rules, and what an auction would do."""
         index = await self._node.read_index()
-        status, _ = await self._statuses.at(find_instrument(engine_of(self._node), request.symbol), index)
+        instrument = find_instrument(engine_of(self._node), request.symbol)
+        median = wire_median(engine_of(self._node), instrument) if request.with_median else ""
+        status, _ = await self._statuses.at(instrument, index)
+        status.median_price = median
         return status
 
     @unary

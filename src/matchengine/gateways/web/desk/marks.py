@@ -25,13 +25,19 @@ class Mark(msgspec.Struct, frozen=True):
     lack: str = ""
 
 
-async def mark_of(reader: ExchangeReader, symbol: str, last_price: str) -> Mark:
-    """The median price of a market's latest trades, weighted by quantity; the last price if no trade is kept.
-
-    Anybody can set the last price with one lot.  The median moves only with half of the volume.
-    """
-    if not last_price:
+async def mark_of(reader: ExchangeReader, status: pb.InstrumentStatusResponse, *, is_relisted: bool = False) -> Mark:
+    """The median price of a market's latest trades.  For trades from below level 12, it comes from the journal."""
+    if median := status.median_price or status.instrument.final_median_price:
+        return Mark(median)
+    if not status.last_price:
         return Mark("")
+    if is_relisted:
+        # The journal finds trades by their symbol, and would mix those of the two markets.
+        return Mark(status.last_price, "it was listed again, so its marks are its last prices")
+    return await _mark_from_journal(reader, status.instrument.symbol, status.last_price)
+
+
+async def _mark_from_journal(reader: ExchangeReader, symbol: str, last_price: str) -> Mark:
     try:
         page = await reader.past_trades(symbol, newest=True, limit=_MARK_TRADES)
     except (GapError, RefusedError):

@@ -133,7 +133,7 @@ async def _read_contracts(reader: ExchangeReader) -> _Contracts:
             marks[symbol] = Mark(plain(EXACT.normalize(Decimal(contract.mark_price))))
         elif contract.last_price:
             # Without a pin, the exchange's mark is the last price, which anybody can set.
-            marks[symbol] = await mark_of(reader, symbol, contract.last_price)
+            marks[symbol] = await mark_of(reader, await reader.instrument_status(symbol, with_median=True))
     terms = contracts[0].terms
     # An amount is written with all the decimals of its asset.
     return _Contracts(terms.asset, decimals(terms.brackets[0].cap), marks)
@@ -219,7 +219,8 @@ class Contest:
             self._delisted = DelistedMarkets((await reader.instruments()).instruments, self._quote)
         delisted = self._delisted
         symbols = [each.symbol for each in listed if is_spot(each)]
-        markets = [market_of(await reader.instrument_status(symbol), self._quote) for symbol in symbols]
+        statuses = [await reader.instrument_status(symbol, with_median=True) for symbol in symbols]
+        markets = [market_of(status, self._quote) for status in statuses]
         contracts = None if all(map(is_spot, listed)) else await _read_contracts(reader)
         asset = self._choose_asset(markets, contracts)
         ended = [delisted.by_number[number] for number in sorted(numbers) if number in delisted.by_number]
@@ -229,12 +230,7 @@ class Contest:
         markets += ended
         marks = {}
         for market in markets:
-            last_price = market.status.last_price
-            if market.symbol in relisted:
-                # The journal finds trades by their symbol, and would mix those of the two markets.
-                marks[number_of(market)] = Mark(last_price, "it was listed again, so its marks are its last prices")
-            else:
-                marks[number_of(market)] = await mark_of(reader, market.symbol, last_price)
+            marks[number_of(market)] = await mark_of(reader, market.status, is_relisted=market.symbol in relisted)
         return _Marking(self.profits, self._futures_profits, asset, markets, contracts, marks)
 
     def _choose_asset(self, listed: Sequence[Market], contracts: _Contracts | None) -> str:

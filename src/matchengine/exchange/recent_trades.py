@@ -1,0 +1,51 @@
+"""The latest trades of each instrument, which the books keep from the level MEDIAN_PRICES on, and their median price.
+
+Anybody can set the last price with one lot.  The median moves only with half of the volume, so rankings use it.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Sequence
+from itertools import accumulate
+from typing import Final, TypeAlias
+
+from matchengine.exchange.instruments import Ratios, nearest
+from matchengine.exchange.types import Unit
+
+MAX_RECENT_TRADES: Final = 100
+#: The id of a placeholder for the trades from below the level.  There is no median until newer trades displace it.
+UNKNOWN_TRADES: Final = 0
+
+#: The id, the price and the quantity.
+RecentTrade: TypeAlias = tuple[int, int, int]
+
+
+def median_price(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> int:
+    """The median by quantity, or the last price if all trades are busted; 0 if it is unknown."""
+    if not trades:
+        return 0
+    oldest_id, _, _ = trades[0]
+    if oldest_id == UNKNOWN_TRADES:
+        return 0
+    standing = sorted((price, quantity) for trade_id, price, quantity in trades if not is_busted(trade_id))
+    if not standing:
+        _, last_price, _ = trades[-1]
+        return last_price
+    volumes = [*accumulate(quantity for _, quantity in standing)]
+    price, _ = standing[bisect_left(volumes, (volumes[-1] + 1) // 2)]
+    return price
+
+
+def only_median(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> list[RecentTrade]:
+    """What a delisted instrument keeps: one trade at the median price."""
+    median = median_price(trades, is_busted)
+    return [(trade_id, price, quantity) for trade_id, price, quantity in trades if price == median][:1]
+
+
+def converted_trades(trades: Iterable[RecentTrade], units: Ratios) -> list[RecentTrade]:
+    """The trades, rounded to another tick size and lot size."""
+    return [
+        (trade_id, nearest(price, units, Unit.TICKS), nearest(quantity, units, Unit.LOTS))
+        for trade_id, price, quantity in trades
+    ]
