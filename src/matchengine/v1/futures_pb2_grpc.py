@@ -67,6 +67,11 @@ class FuturesStub:
                 request_serializer=matchengine_dot_v1_dot_futures__pb2.PositionsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_futures__pb2.PositionsResponse.FromString,
                 _registered_method=True)
+        self.ShareLease = channel.unary_unary(
+                '/matchengine.v1.Futures/ShareLease',
+                request_serializer=matchengine_dot_v1_dot_futures__pb2.Lease.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_futures__pb2.Lease.FromString,
+                _registered_method=True)
 
 
 class FuturesServicer:
@@ -115,6 +120,14 @@ class FuturesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ShareLease(self, request, context):
+        """For web gateways, which share their listen keys through all nodes. Returns the highest value, by bytes, that this
+        node has got for the name since its start. It is not replicated.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_FuturesServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -147,6 +160,11 @@ def add_FuturesServicer_to_server(servicer, server):
                     servicer.Positions,
                     request_deserializer=matchengine_dot_v1_dot_futures__pb2.PositionsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_futures__pb2.PositionsResponse.SerializeToString,
+            ),
+            'ShareLease': grpc.unary_unary_rpc_method_handler(
+                    servicer.ShareLease,
+                    request_deserializer=matchengine_dot_v1_dot_futures__pb2.Lease.FromString,
+                    response_serializer=matchengine_dot_v1_dot_futures__pb2.Lease.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -313,6 +331,33 @@ class Futures:
             '/matchengine.v1.Futures/Positions',
             matchengine_dot_v1_dot_futures__pb2.PositionsRequest.SerializeToString,
             matchengine_dot_v1_dot_futures__pb2.PositionsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ShareLease(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Futures/ShareLease',
+            matchengine_dot_v1_dot_futures__pb2.Lease.SerializeToString,
+            matchengine_dot_v1_dot_futures__pb2.Lease.FromString,
             options,
             channel_credentials,
             insecure,

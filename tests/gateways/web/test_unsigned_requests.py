@@ -12,6 +12,7 @@ from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.server import Server, Settings
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.gateways.web.serving import listen, serving
+from matchengine.venue.client.gateway_reader import GatewayReader
 from signed_requests import Key, Request, rest_request, signature_of
 
 
@@ -26,6 +27,7 @@ async def caller(tmp_path, monkeypatch):
     """At a strict gateway without a cluster, whose minute never ends, and which allows the page of a key 2 requests."""
     monkeypatch.setattr(GatewayClock, "limits_s", lambda _: 0)
     monkeypatch.setattr(Server, "require_grant", lambda *_: asyncio.sleep(0))
+    monkeypatch.setattr(GatewayReader, "share_lease", lambda _reader, _name, value: asyncio.sleep(0, value))
     monkeypatch.setattr(page_limits, "_OF_KEY", 2)
     node, address = free_addresses(2)
     caller = Caller(tmp_path, address)

@@ -41,7 +41,7 @@ VIEWER = {
 }
 TRADER = {
     "matchengine.v1.MarketData": {"Order", "OpenOrders", "Account", "Balances"},
-    "matchengine.v1.Futures": {"Wallet"},
+    "matchengine.v1.Futures": {"Wallet", "ShareLease"},
     "matchengine.v1.Feeds": {"Reports", "ManyReports", "Executions"},
     "matchengine.v1.Journal": {"Reports", "Orders", "Movements"},
     "matchengine.v1.OrderEntry": {"Submit", "Stream"},

@@ -54,6 +54,7 @@ READS = {
     "Journal.Status": [{}],
     "Futures.Contracts": [{}],
     "Futures.Wallet": [{"account": TOMS}],
+    "Futures.ShareLease": [{"name": b"name", "value": b"value"}],
 }
 ORDERS = ("OrderEntry.Submit", "OrderEntry.Stream")
 #: The first response of these only tells where the stream begins.

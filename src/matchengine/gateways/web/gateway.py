@@ -145,8 +145,8 @@ class WebGateway:
             await self._with_feeds([*market_data.all_markets], self._settle)
         await self._flush_stepped()
         # Last, so that a long advance costs a stream none of its events.
-        for feed in self.futures.accounts:
-            feed.end_expired_streams()
+        for feed in [*self.futures.accounts]:
+            await feed.end_expired_streams()
         self.server.binance_sockets.end_old_connections()
 
     async def catch_up(self) -> None:

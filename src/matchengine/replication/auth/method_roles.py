@@ -75,6 +75,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.Futures": {
         _VIEWER: "Contracts",
         _EITHER: "Wallet",
+        _TRADER: "ShareLease",
         _ADMIN: "ListContract SetRates SetExempt Positions",
     },
     "matchengine.v1.Machine": {_VIEWER: "Query Watch", _TRADER: "Apply ApplyStream Execute", _NODE: "Forward"},

@@ -72,6 +72,12 @@ def must_wait_for_repair(route: ReadRoute, status: JournalStatus) -> bool:
     return True
 
 
+def is_unimplemented(error: RefusedError) -> bool:
+    """Whether the node does not know the method."""
+    cause = error.__cause__
+    return isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
 class ExchangeReads(ReadsInTurn):
     """Reads of the exchange's services; errors as :meth:`ReadsInTurn.ask`."""
 
@@ -82,10 +88,9 @@ class ExchangeReads(ReadsInTurn):
         try:
             return await self.ask(self.next_nodes(), call, stub)
         except RefusedError as error:
-            cause = error.__cause__
-            if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
+            if is_unimplemented(error):
                 text = "the node's version is too old for this query, or it is no exchange; upgrade the nodes"
-                raise RefusedError(text) from cause
+                raise RefusedError(text) from error.__cause__
             raise
 
     async def read_remembered(

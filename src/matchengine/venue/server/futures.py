@@ -22,6 +22,7 @@ from matchengine.exchange.futures.contracts import (
 from matchengine.exchange.layout import KIND_CONTRACT, KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.types import FuturesCommand, Reason
+from matchengine.replication.admission.caller import caller_identity
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
 from matchengine.replication.server.checks import check_numbering, require_at_most, require_level
@@ -34,6 +35,7 @@ from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.futures_views import page_of_positions, wire_contract, wire_wallet
 from matchengine.venue.server.instrument_rules import pack_instrument
+from matchengine.venue.server.leases import Leases
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of
 from matchengine.venue.server.translation import execute, refusal
@@ -68,6 +70,7 @@ class FuturesService(FuturesServicer):
     def __init__(self, node: RaftNode) -> None:
         self._node = node
         self._requests = SessionRequests(node, sessions_of(node))
+        self._leases = Leases()
 
     @unary
     async def ListContract(self, request: pb.ListContractRequest) -> pb.FuturesChangeResponse:
@@ -128,6 +131,11 @@ class FuturesService(FuturesServicer):
         batch = pack_batch(b"".join(each.pack() for each in commands), KIND_RULES)
         response.reason = refusal(await execute(self._requests, request, batch, response))
         return response
+
+    @unary
+    async def ShareLease(self, request: pb.Lease) -> pb.Lease:
+        """Keep a gateway's lease, unless this node has a higher one."""
+        return pb.Lease(name=request.name, value=self._leases.merge(caller_identity(), request.name, request.value))
 
     @unary
     async def Contracts(self, request: pb.ContractsRequest) -> pb.ContractsResponse:

@@ -8,11 +8,10 @@ from futures_callers import LIMIT, STOP, Bot, futures_venue, reset_market
 from running_gateway import another_gateway, found_at
 from websockets.asyncio.client import connect
 
-from matchengine.gateways.web.futures.listen_keys import ExpiringListenKeys, ListenKeys, page_listen_key
+from matchengine.gateways.web.futures import user_feed
 from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
 from matchengine.gateways.web.server.binance_weights import weight_of
-from matchengine.gateways.web.server.clocks import GatewayClock, MovableClock
-from matchengine.gateways.web.server.keys import KeyFile, issue_key, remove_key
+from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.operations import weights_of
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.replication.contracts.levels import Levels
@@ -26,54 +25,6 @@ def test_every_route_has_a_weight():
     assert {f"{each.method} {each.path}" for each in FUTURES_OPERATIONS if "/fapi/" in each.path} == weights.keys()
     limits = ({}, {"limit": "99"}, {"limit": "100"}, {"limit": "1500"})
     assert [weight_of(weights["GET /fapi/v1/klines"], values) for values in limits] == [5, 1, 2, 10]
-
-
-def test_a_restarted_gateway_ends_a_listen_key_that_it_has_not_seen(tmp_path):
-    keys = KeyFile(tmp_path / "keys")
-    key = issue_key(tmp_path / "keys", 7)
-    clock = MovableClock(lambda: 10**18)
-    name = ExpiringListenKeys(keys, clock).open(key)
-    restarted = ExpiringListenKeys(keys, clock)
-    restarted.close(key)
-    assert (restarted.find(name), restarted.renew(key)) == (None, "")
-    assert restarted.find(restarted.open(key)) == key
-
-
-def test_a_listen_key_outlives_its_gateway_but_not_its_api_key(tmp_path):
-    path = tmp_path / "keys"
-    keys = KeyFile(path)
-    issue_key(path, 7)
-    key = issue_key(path, 7)
-    clock = MovableClock(lambda: 10**18)
-    name = ExpiringListenKeys(keys, clock).open(key)
-    restarted = ExpiringListenKeys(keys, clock)
-    assert restarted.find(name[:8] + "0" * 16 + name[24:]) is None
-    assert restarted.find(name) == key
-    restarted.close(key)
-    assert restarted.find(name) is None
-    successor = restarted.open(key)
-    assert (restarted.find(name), restarted.find(successor)) == (None, key)
-    path.unlink()
-    assert restarted.find(successor) is None
-
-
-def test_a_restarted_gateway_does_not_take_a_permanent_listen_key_for_the_expiring_one(tmp_path):
-    keys = KeyFile(tmp_path / "keys")
-    key = issue_key(keys.path, 7)
-    clock = MovableClock(lambda: 10**18)
-    names = [page_listen_key(key), ListenKeys(keys).open(key), ExpiringListenKeys(keys, clock).open(key)]
-    for gateway in (ExpiringListenKeys(keys, clock), ListenKeys(keys)):
-        assert [*map(gateway.find, names)] == [key] * 3
-
-
-def test_a_permanent_listen_key_needs_its_signature_and_ends_with_its_api_key(tmp_path):
-    keys = KeyFile(tmp_path / "keys")
-    key, other = (issue_key(keys.path, 7) for _ in range(2))
-    gateway = ListenKeys(keys)
-    name = gateway.open(key)
-    assert (gateway.find(name), gateway.find(name[:24] + "0" * 40)) == (key, None)
-    remove_key(keys.path, key.key)
-    assert (gateway.find(name), gateway.find(gateway.open(other))) == (None, other)
 
 
 @pytest.fixture(scope="module")
@@ -106,6 +57,7 @@ async def test_a_repeated_request_takes_effect_once(venue, bots, strict):
 
 
 async def test_each_request_about_a_listen_key_may_reach_either_gateway(venue, monkeypatch):
+    monkeypatch.setattr(user_feed, "_EXPIRY_CHECK_S", 0.05)
     bot = Bot(venue, "alice")
 
     async def ask(trader, method):
@@ -120,19 +72,15 @@ async def test_each_request_about_a_listen_key_may_reach_either_gateway(venue, m
     ):
         name = await ask(first, "POST")
         assert await ask(second, "PUT") == await ask(second, "POST") == name
-        async with listen(name) as closed, listen(page_listen_key(bot.key)) as of_page:
-            await ask(second, "DELETE")
-            assert json.loads(await closed.recv())["e"] == "listenKeyExpired"
-            await closed.wait_closed()
-            name = await ask(first, "POST")
-            async with listen(name) as of_bot:
-                order = (await send(first, bot.request("POST order", **BID))).body
-                for socket in (of_bot, of_page):
-                    assert json.loads(await socket.recv())["o"]["i"] == order["orderId"]
-        # All renewals may reach the first gateway.
-        next_day_ms = GatewayClock().now_ms() + 86_400_000
-        monkeypatch.setattr(GatewayClock, "now_ms", lambda _clock: next_day_ms)
-        assert second.gateway.futures.listen_keys.find(name).key == bot.key.key
+        async with listen(name) as leaked:
+            await leaked.send(json.dumps({"method": "LIST_SUBSCRIPTIONS", "id": 1}))
+            assert json.loads(await leaked.recv())["result"] == [name]
+            await ask(first, "DELETE")
+            assert json.loads(await leaked.recv())["e"] == "listenKeyExpired"
+        async with listen(await ask(first, "POST")) as of_bot, listen(name) as leaked:
+            assert "not valid" in await leaked.recv()
+            order = (await send(first, bot.request("POST order", **BID))).body
+            assert json.loads(await of_bot.recv())["o"]["i"] == order["orderId"]
 
 
 async def test_weights_and_orders_are_counted_apart_from_spot(venue, bots, monkeypatch):

@@ -8,7 +8,7 @@ from math import ceil
 from typing import Any, Final
 
 from matchengine.gateways.web.futures import weights
-from matchengine.gateways.web.futures.listen_keys import ExpiringListenKeys, ListenKeys
+from matchengine.gateways.web.futures.listen_keys import ListenKeys
 from matchengine.gateways.web.futures.market_feeds import EVERY_SECOND, ContractData, MarkFeed
 from matchengine.gateways.web.futures.user_feed import UserFeed
 from matchengine.gateways.web.market.market_data import MarketData
@@ -34,9 +34,7 @@ class Futures:
         self.server = server
         self.strict = server.settings.strict
         self.market_data: MarketData = ContractData(server)
-        keys = server.settings.keys
-        is_started_by_venue = server.settings.mark_directory is not None
-        self.listen_keys = ExpiringListenKeys(keys, server.clock) if is_started_by_venue else ListenKeys(keys)
+        self.listen_keys = ListenKeys(server.settings.keys, server.clock, server.accounts_reader.share_lease)
         self.accounts = SharedFeeds(self._user_feed, MAX_ACCOUNTS)
         self.marks = SharedFeeds[None, MarkFeed](lambda _key: MarkFeed(server.reader, server.clock), 1)
         self._all_reports = all_reports_of(server)

@@ -8,7 +8,6 @@ from typing import Any, Final
 from matchengine.gateways.web.futures import errors
 from matchengine.gateways.web.futures.commands import execute
 from matchengine.gateways.web.futures.futures import Futures
-from matchengine.gateways.web.futures.listen_keys import page_listen_key
 from matchengine.gateways.web.futures.order_requests import position_side_of, symbol_of
 from matchengine.gateways.web.server.api_errors import ApiError, wrong
 from matchengine.gateways.web.server.call import Call
@@ -129,18 +128,16 @@ async def _granted_key(futures: Futures, call: Call) -> ApiKey:
 
 
 async def open_stream(futures: Futures, call: Call) -> dict[str, str]:
-    """The listen key of the API key, which then lasts for at least 60 minutes."""
+    """The listen key of the API key, which then lasts for 60 minutes."""
     key = await _granted_key(futures, call)
-    if is_page(call.client):
-        return {"listenKey": page_listen_key(key)}
-    return {"listenKey": futures.listen_keys.open(key)}
+    return {"listenKey": await futures.listen_keys.open(key, is_page=is_page(call.client))}
 
 
 async def renew_stream(futures: Futures, call: Call) -> dict[str, str]:
-    """Let the listen key last for at least another 60 minutes."""
+    """Let the listen key last for another 60 minutes."""
     key = await _granted_key(futures, call)
-    futures.listen_keys.find(call.parameters.peek("listenKey"))  # it may be from before a restart
-    if name := futures.listen_keys.renew(key):
+    await futures.listen_keys.find(call.parameters.peek("listenKey"))  # it may be from before a restart
+    if name := await futures.listen_keys.renew(key):
         return {"listenKey": name}
     raise ApiError(-1125, "This listenKey does not exist.", detail="POST /fapi/v1/listenKey returns a new one")
 
@@ -148,7 +145,7 @@ async def renew_stream(futures: Futures, call: Call) -> dict[str, str]:
 async def close_stream(futures: Futures, call: Call) -> dict[str, str]:
     """End the listen key."""
     key = await _granted_key(futures, call)
-    futures.listen_keys.close(key)
+    await futures.listen_keys.close(key)
     if feed := futures.accounts.find((key.account, key.trader)):
-        feed.end_streams_of(key)
+        await feed.end_expired_streams()
     return {}

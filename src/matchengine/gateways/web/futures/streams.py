@@ -100,15 +100,15 @@ async def _find_in_futures(futures: Futures, base: str, name: str, *, as_binance
     if as_binance and wanted.symbol != wanted.symbol.lower():
         raise ApiError(2, f"Invalid request: the symbol in {name[:60]!r} is not in lower case")
     if base == "private":
-        return _user_feed(futures, wanted), wanted.stream
+        return await _user_feed(futures, wanted), wanted.stream
     if not wanted.stream.startswith(MARK):
         return await feed_of(futures.market_data, wanted), wanted.stream
     symbol = wanted.symbol and await futures.market_data.symbol_of_stream(wanted.symbol)
     return futures.marks.get(None), symbol + wanted.stream.removeprefix(MARK)
 
 
-def _user_feed(futures: Futures, wanted: StreamName) -> SharedFeed:
-    key = futures.listen_keys.find(wanted.stream.partition("@")[0])
+async def _user_feed(futures: Futures, wanted: StreamName) -> SharedFeed:
+    key = await futures.listen_keys.find(wanted.stream.partition("@")[0])
     if key is None:
         raise ApiError(2, "Invalid request: this listen key is not valid; POST /fapi/v1/listenKey returns one")
     return futures.accounts.get((key.account, key.trader))

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
-from matchengine.gateways.web.futures.listen_keys import ListenKeys, page_listen_key
+from matchengine.errors import MatchEngineError
+from matchengine.gateways.web.futures.listen_keys import ListenKeys
 from matchengine.gateways.web.futures.user_events import events_of, finished_conditional_id
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.server.binance_ids import shown_report
 from matchengine.gateways.web.server.report_feeds import AllReports, ReportFeed
-from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow, ReportType
 
-#: Between two looks for listen keys that have expired.
+#: Between two looks for listen keys that have expired, or were closed at another gateway.
 _EXPIRY_CHECK_S: Final = 20.0
 
 
@@ -41,29 +42,30 @@ class UserFeed(ReportFeed):
     async def _watch_expiry(self) -> None:
         while True:
             await asyncio.sleep(_EXPIRY_CHECK_S)
-            self.end_expired_streams()
+            await self._end_invalid(self._listen_keys_in_use())
 
-    def end_expired_streams(self) -> None:
-        """Tell ``listenKeyExpired`` for each key that is no longer valid.  As at Binance, its connection stays open."""
+    async def end_expired_streams(self) -> None:
+        """End the streams whose keys have expired, or were closed at this gateway."""
+        doubtful = [each for each in self._listen_keys_in_use() if not self._listen_keys.seems_valid(each)]
+        await self._end_invalid(doubtful)
+
+    def _listen_keys_in_use(self) -> list[str]:
+        return sorted({stream.partition("@")[0] for stream in self.streams})
+
+    async def _end_invalid(self, listen_keys: Sequence[str]) -> None:
+        # Without the nodes, nobody knows whether another gateway has renewed a key.  The next check asks again.
+        with suppress(MatchEngineError):
+            for listen_key in listen_keys:
+                if await self._listen_keys.find(listen_key) is None:
+                    self._end_streams(listen_key)
+
+    def _end_streams(self, listen_key: str) -> None:
+        """Send ``listenKeyExpired``.  As at Binance, the connections stay open."""
+        event = {"e": "listenKeyExpired", "E": self._market_data.server.clock.now_ms(), "listenKey": listen_key}
         for stream in self.streams:
-            listen_key = stream.partition("@")[0]
-            if self._listen_keys.find(listen_key) is None:
-                self._tell_expiry(stream, listen_key)
+            if stream.startswith(listen_key):
+                self.publish_all(stream, [event])
                 del self._subscribers[stream]
-
-    def end_streams_of(self, key: ApiKey) -> None:
-        """End the streams of a bot that has closed its listen key."""
-        self.end_expired_streams()
-        for stream in self.streams:
-            listen_key = stream.partition("@")[0]
-            if self._listen_keys.find(listen_key) == key and listen_key != page_listen_key(key):
-                self._tell_expiry(stream, listen_key)
-                # The bot will get the same permanent key again, and would keep a connection that has become silent.
-                self.interrupt("the listen key was closed", stream)
-
-    def _tell_expiry(self, stream: str, listen_key: str) -> None:
-        now_ms = self._market_data.server.clock.now_ms()
-        self.publish_all(stream, [{"e": "listenKeyExpired", "E": now_ms, "listenKey": listen_key}])
 
     async def tell(self, reports: Sequence[ReportRow]) -> None:
         """See :class:`ReportFeed`."""
@@ -78,7 +80,7 @@ class UserFeed(ReportFeed):
         for stream in self.streams:
             listen_key, _, chosen = stream.partition("@")
             # A key whose time is up still gets events until it is told so: a test may advance by hours in one step.
-            if self._listen_keys.key_of(listen_key) is not None:
+            if not self._listen_keys.is_withdrawn(listen_key):
                 names = chosen.split("/")
                 self.publish_all(stream, (event for event in events if not chosen or event["e"] in names))
 

@@ -27,6 +27,7 @@ from matchengine.gateways.web.server.turns import Turns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
+from matchengine.venue.client.gateway_reader import GatewayReader
 from matchengine.venue.client.reader import ExchangeReader
 
 #: Their feeds share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
@@ -76,7 +77,7 @@ class Server:
         #: One for all connections, also for later ones.
         self.identity = cluster = ClusterIdentity()
         new_reader = partial(
-            ExchangeReader,
+            GatewayReader,
             settings.addresses,
             tls=settings.tls,
             max_unread_bytes=GATEWAY_UNREAD_BYTES,
