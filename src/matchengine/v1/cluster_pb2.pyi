@@ -75,10 +75,14 @@ class Checksum(_message.Message):
     def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ..., earlier: _Optional[_Mapping[int, bytes]] = ..., program: _Optional[bytes] = ...) -> None: ...
 
 class SnapshotTurnRequest(_message.Message):
-    __slots__ = ("needs_successor",)
+    __slots__ = ("needs_successor", "address", "turn_s")
     NEEDS_SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    TURN_S_FIELD_NUMBER: _ClassVar[int]
     needs_successor: bool
-    def __init__(self, needs_successor: _Optional[bool] = ...) -> None: ...
+    address: str
+    turn_s: int
+    def __init__(self, needs_successor: _Optional[bool] = ..., address: _Optional[str] = ..., turn_s: _Optional[int] = ...) -> None: ...
 
 class SnapshotTurnResponse(_message.Message):
     __slots__ = ("due_index", "has_claimed", "can_lead", "snapshot_index")
@@ -101,7 +105,7 @@ class StatusRequest(_message.Message):
     def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault")
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter")
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +134,7 @@ class StatusResponse(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FAULT_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOTTING_VOTER_FIELD_NUMBER: _ClassVar[int]
     id: str
     address: str
     role: str
@@ -158,7 +163,8 @@ class StatusResponse(_message.Message):
     members: _containers.RepeatedScalarFieldContainer[str]
     time: int
     snapshot_fault: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ...) -> None: ...
+    snapshotting_voter: str
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ...) -> None: ...
 
 class FeatureLevels(_message.Message):
     __slots__ = ("library", "machine")

@@ -7,6 +7,7 @@ import threading
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, patch
 
 import pytest
 from library_nodes import TIMEOUT_S, Words
@@ -14,6 +15,7 @@ from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from matchengine import BusyError, Machine, MachineClient, NodeConfig, NotLeaderError, SnapshotPolicy
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.host import snapshot_turns
 from matchengine.replication.host.measurements import Measurements
 from matchengine.replication.host.peer_calls import ask_snapshot_turn
@@ -23,7 +25,7 @@ from matchengine.replication.raft.types import Configuration, Server
 from matchengine.replication.replica.snapshot_policy import DEFAULT_POLICY, LONG_PAUSE_S
 from matchengine.replication.server.cluster import PeerService
 from matchengine.replication.sessions import SessionMachine
-from matchengine.v1.cluster_pb2 import SnapshotTurnRequest
+from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import PeerServicer
 from matchengine.venue.exchange_machine import RecordedExchange
 
@@ -40,7 +42,7 @@ class Member:
     """A node without a log, whose snapshot lasts until ``may_end`` is set."""
 
     def __init__(self, name, world, **settings):
-        self.config = NodeConfig(name, "127.0.0.1:1", "unused", **settings)
+        self.config = NodeConfig(name, f"127.0.0.1:{ord(name)}", "unused", **settings)
         self.world = world
         self.applied = DUE
         self.snapshot_index = 0
@@ -85,9 +87,9 @@ class Member:
     def become_due(self):
         assert not self.turns.may_snapshot(DUE, 0)
 
-    async def keeps_asking(self):
-        before = self.questions
-        await until(lambda: self.questions > before + 8)
+    async def keeps_waiting(self):
+        with patch.object(self.turns, "_is_next", wraps=self.turns._is_next) as polls:
+            await until(lambda: polls.call_count > 4)
 
     async def is_idle(self):
         return not (await self.turns.answer(SnapshotTurnRequest())).due_index
@@ -116,7 +118,7 @@ async def test_a_turn_lasts_until_the_voter_has_caught_up_and_the_earliest_voter
         for each in (a, b, c):
             each.may_end.set()
             each.become_due()
-        await c.keeps_asking()
+        await c.keeps_waiting()
         assert world.begun == ["b"]
         b.is_behind = False
         await until(a.is_idle)
@@ -130,8 +132,31 @@ async def test_two_voters_never_both_get_the_turn(delay):
         for _ in range(delay):
             await asyncio.sleep(0)
         b.become_due()
-        await until(lambda: len(world.begun) > 1 or b.questions + c.questions > 30)
+        await until(lambda: world.begun)
+        await (c if world.begun == ["b"] else b).keeps_waiting()
         assert len(world.begun) == 1
+
+
+async def test_a_voter_keeps_its_turn_while_its_snapshot_silences_it():
+    async with voters() as (world, a, b, c):
+        b.become_due()
+        await until(lambda: world.begun)
+        b.is_silent = True
+        c.become_due()
+        await c.keeps_waiting()
+        assert a.turns.snapshotting_voter == b.config.address
+        b.may_end.set()
+        await until(lambda: world.begun == ["b", "c"])
+
+
+@pytest.mark.parametrize(
+    ("slow", "snapshotting", "waits"),
+    [("b", "b", False), ("b", "c", True), ("b", "", True), ("alias", "b", False), ("alias", "", True)],
+)
+async def test_a_read_waits_for_a_long_query_but_not_for_a_snapshot(slow, snapshotting, waits):
+    status = StatusResponse(members=["a", "b", "c"], snapshotting_voter=snapshotting)
+    channels = AsyncMock(**{"is_occupied.return_value": True, "try_status.return_value": status})
+    assert await KnownNodes(["a", slow], channels).is_occupied(slow) is waits
 
 
 @pytest.mark.parametrize(

@@ -152,8 +152,16 @@ class KnownNodes:
         await self._has_grown.wait()
 
     async def is_occupied(self, address: str) -> bool:
-        """See :meth:`Channels.is_occupied`; concurrent callers share one probe."""
-        return bool(await asyncio.shield(self._begin(self.channels.is_occupied, address)))
+        """Whether the node may be executing a long query; concurrent callers share one probe."""
+        return bool(await asyncio.shield(self._begin(self._is_occupied, address)))
+
+    async def _is_occupied(self, address: str) -> bool:
+        if not await self.channels.is_occupied(address):
+            return False
+        # A long snapshot looks the same from outside, but the other voters know of it.
+        others = {*self.addresses, *self.members()} - {address}
+        statuses = await asyncio.gather(*map(self.channels.try_status, others))
+        return not any(_may_be_snapshotting(address, status) for status in statuses if status is not None)
 
     # --- surveys ---------------------------------------------------------------------------
 
@@ -240,3 +248,9 @@ class KnownNodes:
         elif address in self._reserve:
             self._reserve.remove(address)
             self._failed.discard(address)
+
+
+def _may_be_snapshotting(address: str, witness: StatusResponse) -> bool:
+    if address in witness.members:
+        return address == witness.snapshotting_voter
+    return bool(witness.snapshotting_voter)  # the client knows the node by another name

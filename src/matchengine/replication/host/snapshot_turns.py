@@ -4,14 +4,16 @@ A node applies nothing during a snapshot, and answers its peers late, because th
 The cluster does not notice that in one follower.
 
 Rules of this file.  A voter claims the turn before it asks the others for the last time, so two voters that reach each
-other never both get it.  Every wait has a bound, after which the snapshot is taken anyway: only latency depends on the
-turns.
+other never both get it.  It then announces the turn, so that its silence is not taken for a failure.  Every wait has a
+bound, after which the snapshot is taken anyway: only latency depends on the turns.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final, Protocol, TypeAlias
@@ -35,8 +37,8 @@ AskVoter: TypeAlias = Callable[[Server, SnapshotTurnRequest, float], Awaitable[S
 _POLL_S: Final = 0.25
 #: The timeout for one step of a turn is twice the expected pause, and at least this long.
 _MIN_STEP_S: Final = 5.0
-#: Asking the others, handing over, the snapshot itself, and catching up.
-_STEPS_PER_TURN: Final = 4
+#: One for handing over, one for catching up, and the rest for the snapshot, which takes longer on a busy computer.
+_STEPS_PER_TURN: Final = 6
 #: A former leader stays responsive for this time, so that it can redirect its clients.
 _REDIRECT_S: Final = 0.5
 
@@ -57,15 +59,19 @@ class _OtherVoters:
     """The voters that take part in one turn.  A voter that fails to answer within ``timeout_s`` is not asked again."""
 
     def __init__(self, servers: list[Server], ask: AskVoter, timeout_s: float) -> None:
-        self.servers = servers
+        self._all = servers
+        self._answering = servers
         self._ask = ask
         self._timeout_s = timeout_s
 
-    async def ask(self, *, needs_successor: bool = False) -> dict[Server, SnapshotTurnResponse]:
-        request = SnapshotTurnRequest(needs_successor=needs_successor)
-        responses = await asyncio.gather(*(self._ask(server, request, self._timeout_s) for server in self.servers))
-        answered = {server: each for server, each in zip(self.servers, responses, strict=True) if each is not None}
-        self.servers = list(answered)
+    def forget_failures(self) -> None:
+        self._answering = self._all
+
+    async def ask(self, request: SnapshotTurnRequest) -> dict[Server, SnapshotTurnResponse]:
+        servers = self._answering
+        responses = await asyncio.gather(*(self._ask(server, request, self._timeout_s) for server in servers))
+        answered = {server: each for server, each in zip(servers, responses, strict=True) if each is not None}
+        self._answering = list(answered)
         return answered
 
 
@@ -83,6 +89,14 @@ class SnapshotTurns:
         self._step_s = _MIN_STEP_S
         #: Replaces the default policy from a turn until the next snapshot is due.
         self._stretched: SnapshotPolicy | None = None
+        #: The voter that has announced its turn last, and when that turn ends by the monotonic clock.
+        self._announced_address = ""
+        self._announced_until_s = 0.0
+
+    @property
+    def snapshotting_voter(self) -> str:
+        """The address of another voter that has the turn, or ``""``."""
+        return self._announced_address if time.monotonic() < self._announced_until_s else ""
 
     def may_snapshot(self, entries: int, size_bytes: int) -> bool:
         """See :class:`contracts.backend.Listener`."""
@@ -100,7 +114,10 @@ class SnapshotTurns:
         return False
 
     async def answer(self, request: SnapshotTurnRequest) -> SnapshotTurnResponse:
-        """Tell another voter this node's place in the queue."""
+        """Note what another voter announces, and return this node's place in the queue."""
+        if request.turn_s or request.address == self._announced_address:
+            self._announced_address = request.address
+            self._announced_until_s = time.monotonic() + request.turn_s
         can_lead = request.needs_successor and bool(self._node.now_ns()) and await self._is_caught_up()
         status = await self._node.status()
         return SnapshotTurnResponse(
@@ -114,15 +131,10 @@ class SnapshotTurns:
         """Runs beside the node, until cancelled."""
         while await self._is_due.wait():
             self._is_due.clear()
-            try:
-                with suppress(StoppedError):
-                    await self._take_turn()
-            except MatchEngineError as error:
-                fields = {"node": self._node.config.id, "error": error}
-                logger.warning("the snapshot of node %(node)s failed: %(error)s", fields)
-            finally:
-                self._due_index = 0
-                self._has_claimed = False
+            with suppress(MatchEngineError):  # the backend is too busy for a status, and the snapshot stays due
+                await self._take_turn()
+            self._due_index = 0
+            self._has_claimed = False
 
     async def _take_turn(self) -> None:
         node = self._node
@@ -133,14 +145,17 @@ class SnapshotTurns:
             await self._snapshot()
             return
         others = _OtherVoters(servers, self._ask, self._step_s)
-        await self._within(len(voters) * _STEPS_PER_TURN * self._step_s, self._claim(others), "its turn")
+        turn_s = _STEPS_PER_TURN * self._step_s
+        await self._within(len(voters) * turn_s, self._claim(others), "its turn")
         self._has_claimed = True
         if (await node.status()).snapshot_index >= self._due_index:
             return  # an operator has asked for a snapshot meanwhile, or the leader has sent one
+        await others.ask(SnapshotTurnRequest(address=node.config.address, turn_s=math.ceil(turn_s)))
         await self._within(self._step_s, self._hand_over(others), "another voter to lead")
         await self._snapshot()
         # The next voter may need this one as its successor, or for the majority.
         await self._within(self._step_s, self._catch_up(), "the entries that it has missed")
+        await others.ask(SnapshotTurnRequest(address=node.config.address, turn_s=0))
         if node.config.snapshots is DEFAULT_POLICY:
             self._stretched = stretched_policy(self._expected_pause_s())
 
@@ -164,16 +179,19 @@ class SnapshotTurns:
             await asyncio.sleep(_POLL_S)
 
     async def _is_next(self, others: _OtherVoters) -> bool:
+        if self.snapshotting_voter:
+            others.forget_failures()  # that voter may have been silent because its snapshot had just begun
+            return False
         own_place = (self._due_index, self._node.config.id)
-        for server, response in (await others.ask()).items():
+        for server, response in (await others.ask(SnapshotTurnRequest())).items():
             is_ahead = response.due_index > 0 and (response.due_index, server.id) < own_place
             if is_ahead or response.has_claimed:
                 return False
-        return True
+        return not self.snapshotting_voter
 
     async def _hand_over(self, others: _OtherVoters) -> None:
         node = self._node
-        while node.is_leader and (responses := await others.ask(needs_successor=True)):
+        while node.is_leader and (responses := await others.ask(SnapshotTurnRequest(needs_successor=True))):
             ready = {server.id: each.snapshot_index for server, each in responses.items() if each.can_lead}
             if ready:
                 # The voter with the newest snapshot can lead longest.
@@ -185,8 +203,12 @@ class SnapshotTurns:
             await asyncio.sleep(_REDIRECT_S)
 
     async def _snapshot(self) -> None:
-        with suppress(NothingNewError, UnstorableStateError):  # the backend logs an unstorable state
+        try:
             await self._node.snapshot()
+        except (NothingNewError, StoppedError, UnstorableStateError):
+            pass  # the backend logs an unstorable state
+        except MatchEngineError as error:
+            logger.warning("the snapshot failed: %(error)s", {"error": error})
 
     async def _catch_up(self) -> None:
         while not await self._is_caught_up():  # noqa: ASYNC110 - a probe

@@ -112,6 +112,7 @@ class ClusterService(ClusterServicer):
             certificate_ends_at=0 if own is None else int(own.ends_at),
             authority_ends_at=0 if own is None else int(own.authority_ends_at),
             snapshot_fault=status.snapshot_fault,
+            snapshotting_voter=self._node.group.snapshot_turns.snapshotting_voter,
         )
 
     @unary
