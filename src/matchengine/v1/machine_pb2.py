@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/machine.proto\x12\x0ematchengine.v1\")\n\x12OpenSessionRequest\x12\x13\n\x0b\x63lient_name\x18\x01 \x01(\t\"h\n\x13OpenSessionResponse\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\"&\n\x10KeepAliveRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\"B\n\x11KeepAliveResponse\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\"c\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x0e\n\x06number\x18\x02 \x01(\x04\x12\x18\n\x0b\x63lient_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x42\x0e\n\x0c_client_name\"U\n\x14\x43loseSessionResponse\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0e\n\x06\x63losed\x18\x02 \x01(\x04\"]\n\x13ListSessionsRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05limit\x18\x02 \x01(\r\x12\x18\n\x0b\x63lient_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x42\x0e\n\x0c_client_name\"S\n\x14ListSessionsResponse\x12-\n\x08sessions\x18\x01 \x03(\x0b\x32\x1b.matchengine.v1.SessionInfo\x12\x0c\n\x04more\x18\x02 \x01(\x08\"\x85\x01\n\x0bSessionInfo\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x13\n\x0b\x63lient_name\x18\x02 \x01(\t\x12\x19\n\x0cidle_seconds\x18\x03 \x01(\x01H\x00\x88\x01\x01\x12\x0f\n\x07\x61nswers\x18\x04 \x01(\r\x12\x14\n\x0c\x61nswer_bytes\x18\x05 \x01(\x04\x42\x0f\n\r_idle_seconds\"\xa4\x01\n\x0c\x41pplyRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\x0c\x12\x0e\n\x06slices\x18\x05 \x01(\x08\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rtakes_bundles\x18\x07 \x01(\x08\x12\x0e\n\x06\x62undle\x18\x08 \x03(\x0c\"\xc5\x01\n\rApplyResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\r\n\x05index\x18\x03 \x01(\x04\x12\r\n\x05place\x18\x07 \x01(\r\x12\x0e\n\x06\x61nswer\x18\x04 \x01(\x0c\x12\x10\n\x08position\x18\x05 \x01(\x04\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x15\n\rtakes_bundles\x18\x08 \x01(\x08\x12\x0e\n\x06\x62undle\x18\t \x03(\x0c\"^\n\x0e\x45xecuteRequest\x12\x0f\n\x07\x63ommand\x18\x01 \x01(\x0c\x12\x17\n\nrequest_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x13\n\x0bnormal_form\x18\x03 \x01(\x0c\x42\r\n\x0b_request_id\"!\n\x0f\x45xecuteResponse\x12\x0e\n\x06\x61nswer\x18\x01 \x01(\x0c\"a\n\x0e\x46orwardRequest\x12/\n\x07request\x18\x01 \x01(\x0b\x32\x1e.matchengine.v1.ExecuteRequest\x12\x0e\n\x06\x63\x61ller\x18\x02 \x01(\t\x12\x0e\n\x06\x63lient\x18\x03 \x01(\t\".\n\x0cQueryRequest\x12\r\n\x05query\x18\x01 \x01(\x0c\x12\x0f\n\x07\x66urther\x18\x02 \x03(\x0c\"\xaf\x01\n\rQueryResponse\x12\x0e\n\x06\x61nswer\x18\x01 \x01(\x0c\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0f\n\x07\x61nswers\x18\x03 \x03(\x0c\x12=\n\x08refusals\x18\x04 \x03(\x0b\x32+.matchengine.v1.QueryResponse.RefusalsEntry\x1a/\n\rRefusalsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"T\n\rWatchResponse\x12\x13\n\x06\x61nswer\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x14\n\x0cis_confirmed\x18\x03 \x01(\x08\x42\t\n\x07_answer*\x8d\x04\n\rSessionStatus\x12\x1e\n\x1aSESSION_STATUS_UNSPECIFIED\x10\x00\x12\x15\n\x11SESSION_STATUS_OK\x10\x01\x12\"\n\x1eSESSION_STATUS_UNKNOWN_SESSION\x10\x02\x12\x1f\n\x1bSESSION_STATUS_SEQUENCE_GAP\x10\x03\x12\'\n#SESSION_STATUS_ALREADY_ACKNOWLEDGED\x10\x04\x12\x1f\n\x1bSESSION_STATUS_SESSION_FULL\x10\x05\x12$\n SESSION_STATUS_TOO_MANY_SESSIONS\x10\x06\x12\x1c\n\x18SESSION_STATUS_MALFORMED\x10\x07\x12\x1b\n\x17SESSION_STATUS_ID_TAKEN\x10\x08\x12#\n\x1fSESSION_STATUS_TOO_MANY_OF_NAME\x10\t\x12\x1a\n\x16SESSION_STATUS_EVICTED\x10\n\x12\x1a\n\x16SESSION_STATUS_EXPIRED\x10\x0b\x12$\n SESSION_STATUS_ENDED_BY_OPERATOR\x10\x0c\x12\x1c\n\x18SESSION_STATUS_FORGOTTEN\x10\r\x12\x17\n\x13SESSION_STATUS_LATE\x10\x0e\x12\x1b\n\x17SESSION_STATUS_KEY_USED\x10\x0f\x32\xdc\x02\n\x08Sessions\x12Q\n\x04Open\x12\".matchengine.v1.OpenSessionRequest\x1a#.matchengine.v1.OpenSessionResponse\"\x00\x12R\n\tKeepAlive\x12 .matchengine.v1.KeepAliveRequest\x1a!.matchengine.v1.KeepAliveResponse\"\x00\x12T\n\x05\x43lose\x12#.matchengine.v1.CloseSessionRequest\x1a$.matchengine.v1.CloseSessionResponse\"\x00\x12S\n\x04List\x12#.matchengine.v1.ListSessionsRequest\x1a$.matchengine.v1.ListSessionsResponse\"\x00\x32\xd1\x03\n\x07Machine\x12\x46\n\x05\x41pply\x12\x1c.matchengine.v1.ApplyRequest\x1a\x1d.matchengine.v1.ApplyResponse\"\x00\x12P\n\x0b\x41pplyStream\x12\x1c.matchengine.v1.ApplyRequest\x1a\x1d.matchengine.v1.ApplyResponse\"\x00(\x01\x30\x01\x12L\n\x07\x45xecute\x12\x1e.matchengine.v1.ExecuteRequest\x1a\x1f.matchengine.v1.ExecuteResponse\"\x00\x12L\n\x07\x46orward\x12\x1e.matchengine.v1.ForwardRequest\x1a\x1f.matchengine.v1.ExecuteResponse\"\x00\x12\x46\n\x05Query\x12\x1c.matchengine.v1.QueryRequest\x1a\x1d.matchengine.v1.QueryResponse\"\x00\x12H\n\x05Watch\x12\x1c.matchengine.v1.QueryRequest\x1a\x1d.matchengine.v1.WatchResponse\"\x00\x30\x01\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/machine.proto\x12\x0ematchengine.v1\")\n\x12OpenSessionRequest\x12\x13\n\x0b\x63lient_name\x18\x01 \x01(\t\"h\n\x13OpenSessionResponse\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\"&\n\x10KeepAliveRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\"B\n\x11KeepAliveResponse\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\"c\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x0e\n\x06number\x18\x02 \x01(\x04\x12\x18\n\x0b\x63lient_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x42\x0e\n\x0c_client_name\"U\n\x14\x43loseSessionResponse\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0e\n\x06\x63losed\x18\x02 \x01(\x04\"]\n\x13ListSessionsRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\r\n\x05limit\x18\x02 \x01(\r\x12\x18\n\x0b\x63lient_name\x18\x03 \x01(\tH\x00\x88\x01\x01\x42\x0e\n\x0c_client_name\"S\n\x14ListSessionsResponse\x12-\n\x08sessions\x18\x01 \x03(\x0b\x32\x1b.matchengine.v1.SessionInfo\x12\x0c\n\x04more\x18\x02 \x01(\x08\"\x85\x01\n\x0bSessionInfo\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x13\n\x0b\x63lient_name\x18\x02 \x01(\t\x12\x19\n\x0cidle_seconds\x18\x03 \x01(\x01H\x00\x88\x01\x01\x12\x0f\n\x07\x61nswers\x18\x04 \x01(\r\x12\x14\n\x0c\x61nswer_bytes\x18\x05 \x01(\x04\x42\x0f\n\r_idle_seconds\"\xcc\x01\n\x0c\x41pplyRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\x0c\x12\x0e\n\x06slices\x18\x05 \x01(\x08\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rtakes_bundles\x18\x07 \x01(\x08\x12\x0e\n\x06\x62undle\x18\x08 \x03(\x0c\x12\x15\n\rtakes_further\x18\t \x01(\x08\x12\x0f\n\x07\x66urther\x18\n \x03(\x0c\"\xed\x01\n\rApplyResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\r\n\x05index\x18\x03 \x01(\x04\x12\r\n\x05place\x18\x07 \x01(\r\x12\x0e\n\x06\x61nswer\x18\x04 \x01(\x0c\x12\x10\n\x08position\x18\x05 \x01(\x04\x12\x0c\n\x04more\x18\x06 \x01(\x08\x12\x15\n\rtakes_bundles\x18\x08 \x01(\x08\x12\x0e\n\x06\x62undle\x18\t \x03(\x0c\x12\x15\n\rtakes_further\x18\n \x01(\x08\x12\x0f\n\x07\x66urther\x18\x0b \x03(\x0c\"\x8f\x01\n\x0e\x45xecuteRequest\x12\x0f\n\x07\x63ommand\x18\x01 \x01(\x0c\x12\x17\n\nrequest_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x13\n\x0bnormal_form\x18\x03 \x01(\x0c\x12/\n\x07\x66urther\x18\x04 \x03(\x0b\x32\x1e.matchengine.v1.ExecuteRequestB\r\n\x0b_request_id\"Q\n\x0f\x45xecuteResponse\x12\x0e\n\x06\x61nswer\x18\x01 \x01(\x0c\x12.\n\x07results\x18\x02 \x03(\x0b\x32\x1d.matchengine.v1.ExecuteResult\"\xae\x01\n\rExecuteResult\x12\x0e\n\x06\x61nswer\x18\x01 \x01(\x0c\x12\x0c\n\x04\x63ode\x18\x02 \x01(\r\x12\x0f\n\x07\x64\x65tails\x18\x03 \x01(\t\x12=\n\x08metadata\x18\x04 \x03(\x0b\x32+.matchengine.v1.ExecuteResult.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x92\x01\n\x0e\x46orwardRequest\x12/\n\x07request\x18\x01 \x01(\x0b\x32\x1e.matchengine.v1.ExecuteRequest\x12\x0e\n\x06\x63\x61ller\x18\x02 \x01(\t\x12\x0e\n\x06\x63lient\x18\x03 \x01(\t\x12/\n\x07\x66urther\x18\x04 \x03(\x0b\x32\x1e.matchengine.v1.ForwardRequest\".\n\x0cQueryRequest\x12\r\n\x05query\x18\x01 \x01(\x0c\x12\x0f\n\x07\x66urther\x18\x02 \x03(\x0c\"\xaf\x01\n\rQueryResponse\x12\x0e\n\x06\x61nswer\x18\x01 \x01(\x0c\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0f\n\x07\x61nswers\x18\x03 \x03(\x0c\x12=\n\x08refusals\x18\x04 \x03(\x0b\x32+.matchengine.v1.QueryResponse.RefusalsEntry\x1a/\n\rRefusalsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"T\n\rWatchResponse\x12\x13\n\x06\x61nswer\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x14\n\x0cis_confirmed\x18\x03 \x01(\x08\x42\t\n\x07_answer*\x8d\x04\n\rSessionStatus\x12\x1e\n\x1aSESSION_STATUS_UNSPECIFIED\x10\x00\x12\x15\n\x11SESSION_STATUS_OK\x10\x01\x12\"\n\x1eSESSION_STATUS_UNKNOWN_SESSION\x10\x02\x12\x1f\n\x1bSESSION_STATUS_SEQUENCE_GAP\x10\x03\x12\'\n#SESSION_STATUS_ALREADY_ACKNOWLEDGED\x10\x04\x12\x1f\n\x1bSESSION_STATUS_SESSION_FULL\x10\x05\x12$\n SESSION_STATUS_TOO_MANY_SESSIONS\x10\x06\x12\x1c\n\x18SESSION_STATUS_MALFORMED\x10\x07\x12\x1b\n\x17SESSION_STATUS_ID_TAKEN\x10\x08\x12#\n\x1fSESSION_STATUS_TOO_MANY_OF_NAME\x10\t\x12\x1a\n\x16SESSION_STATUS_EVICTED\x10\n\x12\x1a\n\x16SESSION_STATUS_EXPIRED\x10\x0b\x12$\n SESSION_STATUS_ENDED_BY_OPERATOR\x10\x0c\x12\x1c\n\x18SESSION_STATUS_FORGOTTEN\x10\r\x12\x17\n\x13SESSION_STATUS_LATE\x10\x0e\x12\x1b\n\x17SESSION_STATUS_KEY_USED\x10\x0f\x32\xdc\x02\n\x08Sessions\x12Q\n\x04Open\x12\".matchengine.v1.OpenSessionRequest\x1a#.matchengine.v1.OpenSessionResponse\"\x00\x12R\n\tKeepAlive\x12 .matchengine.v1.KeepAliveRequest\x1a!.matchengine.v1.KeepAliveResponse\"\x00\x12T\n\x05\x43lose\x12#.matchengine.v1.CloseSessionRequest\x1a$.matchengine.v1.CloseSessionResponse\"\x00\x12S\n\x04List\x12#.matchengine.v1.ListSessionsRequest\x1a$.matchengine.v1.ListSessionsResponse\"\x00\x32\xd1\x03\n\x07Machine\x12\x46\n\x05\x41pply\x12\x1c.matchengine.v1.ApplyRequest\x1a\x1d.matchengine.v1.ApplyResponse\"\x00\x12P\n\x0b\x41pplyStream\x12\x1c.matchengine.v1.ApplyRequest\x1a\x1d.matchengine.v1.ApplyResponse\"\x00(\x01\x30\x01\x12L\n\x07\x45xecute\x12\x1e.matchengine.v1.ExecuteRequest\x1a\x1f.matchengine.v1.ExecuteResponse\"\x00\x12L\n\x07\x46orward\x12\x1e.matchengine.v1.ForwardRequest\x1a\x1f.matchengine.v1.ExecuteResponse\"\x00\x12\x46\n\x05Query\x12\x1c.matchengine.v1.QueryRequest\x1a\x1d.matchengine.v1.QueryResponse\"\x00\x12H\n\x05Watch\x12\x1c.matchengine.v1.QueryRequest\x1a\x1d.matchengine.v1.WatchResponse\"\x00\x30\x01\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,10 +32,12 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'matchengine.v1.machine_pb2'
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\034matchengine/v1;matchenginev1'
+  _globals['_EXECUTERESULT_METADATAENTRY']._loaded_options = None
+  _globals['_EXECUTERESULT_METADATAENTRY']._serialized_options = b'8\001'
   _globals['_QUERYRESPONSE_REFUSALSENTRY']._loaded_options = None
   _globals['_QUERYRESPONSE_REFUSALSENTRY']._serialized_options = b'8\001'
-  _globals['_SESSIONSTATUS']._serialized_start=1719
-  _globals['_SESSIONSTATUS']._serialized_end=2244
+  _globals['_SESSIONSTATUS']._serialized_start=2124
+  _globals['_SESSIONSTATUS']._serialized_end=2649
   _globals['_OPENSESSIONREQUEST']._serialized_start=48
   _globals['_OPENSESSIONREQUEST']._serialized_end=89
   _globals['_OPENSESSIONRESPONSE']._serialized_start=91
@@ -55,25 +57,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SESSIONINFO']._serialized_start=674
   _globals['_SESSIONINFO']._serialized_end=807
   _globals['_APPLYREQUEST']._serialized_start=810
-  _globals['_APPLYREQUEST']._serialized_end=974
-  _globals['_APPLYRESPONSE']._serialized_start=977
-  _globals['_APPLYRESPONSE']._serialized_end=1174
-  _globals['_EXECUTEREQUEST']._serialized_start=1176
-  _globals['_EXECUTEREQUEST']._serialized_end=1270
-  _globals['_EXECUTERESPONSE']._serialized_start=1272
-  _globals['_EXECUTERESPONSE']._serialized_end=1305
-  _globals['_FORWARDREQUEST']._serialized_start=1307
-  _globals['_FORWARDREQUEST']._serialized_end=1404
-  _globals['_QUERYREQUEST']._serialized_start=1406
-  _globals['_QUERYREQUEST']._serialized_end=1452
-  _globals['_QUERYRESPONSE']._serialized_start=1455
-  _globals['_QUERYRESPONSE']._serialized_end=1630
-  _globals['_QUERYRESPONSE_REFUSALSENTRY']._serialized_start=1583
-  _globals['_QUERYRESPONSE_REFUSALSENTRY']._serialized_end=1630
-  _globals['_WATCHRESPONSE']._serialized_start=1632
-  _globals['_WATCHRESPONSE']._serialized_end=1716
-  _globals['_SESSIONS']._serialized_start=2247
-  _globals['_SESSIONS']._serialized_end=2595
-  _globals['_MACHINE']._serialized_start=2598
-  _globals['_MACHINE']._serialized_end=3063
+  _globals['_APPLYREQUEST']._serialized_end=1014
+  _globals['_APPLYRESPONSE']._serialized_start=1017
+  _globals['_APPLYRESPONSE']._serialized_end=1254
+  _globals['_EXECUTEREQUEST']._serialized_start=1257
+  _globals['_EXECUTEREQUEST']._serialized_end=1400
+  _globals['_EXECUTERESPONSE']._serialized_start=1402
+  _globals['_EXECUTERESPONSE']._serialized_end=1483
+  _globals['_EXECUTERESULT']._serialized_start=1486
+  _globals['_EXECUTERESULT']._serialized_end=1660
+  _globals['_EXECUTERESULT_METADATAENTRY']._serialized_start=1613
+  _globals['_EXECUTERESULT_METADATAENTRY']._serialized_end=1660
+  _globals['_FORWARDREQUEST']._serialized_start=1663
+  _globals['_FORWARDREQUEST']._serialized_end=1809
+  _globals['_QUERYREQUEST']._serialized_start=1811
+  _globals['_QUERYREQUEST']._serialized_end=1857
+  _globals['_QUERYRESPONSE']._serialized_start=1860
+  _globals['_QUERYRESPONSE']._serialized_end=2035
+  _globals['_QUERYRESPONSE_REFUSALSENTRY']._serialized_start=1988
+  _globals['_QUERYRESPONSE_REFUSALSENTRY']._serialized_end=2035
+  _globals['_WATCHRESPONSE']._serialized_start=2037
+  _globals['_WATCHRESPONSE']._serialized_end=2121
+  _globals['_SESSIONS']._serialized_start=2652
+  _globals['_SESSIONS']._serialized_end=3000
+  _globals['_MACHINE']._serialized_start=3003
+  _globals['_MACHINE']._serialized_end=3468
 # @@protoc_insertion_point(module_scope)

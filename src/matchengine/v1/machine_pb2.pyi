@@ -121,7 +121,7 @@ class SessionInfo(_message.Message):
     def __init__(self, number: _Optional[int] = ..., client_name: _Optional[str] = ..., idle_seconds: _Optional[float] = ..., answers: _Optional[int] = ..., answer_bytes: _Optional[int] = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "command", "slices", "position", "takes_bundles", "bundle")
+    __slots__ = ("session_id", "sequence", "acknowledged", "command", "slices", "position", "takes_bundles", "bundle", "takes_further", "further")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +130,8 @@ class ApplyRequest(_message.Message):
     POSITION_FIELD_NUMBER: _ClassVar[int]
     TAKES_BUNDLES_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    TAKES_FURTHER_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -138,10 +140,12 @@ class ApplyRequest(_message.Message):
     position: int
     takes_bundles: bool
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., command: _Optional[bytes] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    takes_further: bool
+    further: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., command: _Optional[bytes] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "answer", "position", "more", "takes_bundles", "bundle")
+    __slots__ = ("sequence", "status", "index", "place", "answer", "position", "more", "takes_bundles", "bundle", "takes_further", "further")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +155,8 @@ class ApplyResponse(_message.Message):
     MORE_FIELD_NUMBER: _ClassVar[int]
     TAKES_BUNDLES_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    TAKES_FURTHER_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: SessionStatus
     index: int
@@ -160,33 +166,60 @@ class ApplyResponse(_message.Message):
     more: bool
     takes_bundles: bool
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    takes_further: bool
+    further: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ExecuteRequest(_message.Message):
-    __slots__ = ("command", "request_id", "normal_form")
+    __slots__ = ("command", "request_id", "normal_form", "further")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     NORMAL_FORM_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_FIELD_NUMBER: _ClassVar[int]
     command: bytes
     request_id: str
     normal_form: bytes
-    def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ...) -> None: ...
+    further: _containers.RepeatedCompositeFieldContainer[ExecuteRequest]
+    def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ..., further: _Optional[_Iterable[_Union[ExecuteRequest, _Mapping]]] = ...) -> None: ...
 
 class ExecuteResponse(_message.Message):
-    __slots__ = ("answer",)
+    __slots__ = ("answer", "results")
     ANSWER_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
     answer: bytes
-    def __init__(self, answer: _Optional[bytes] = ...) -> None: ...
+    results: _containers.RepeatedCompositeFieldContainer[ExecuteResult]
+    def __init__(self, answer: _Optional[bytes] = ..., results: _Optional[_Iterable[_Union[ExecuteResult, _Mapping]]] = ...) -> None: ...
+
+class ExecuteResult(_message.Message):
+    __slots__ = ("answer", "code", "details", "metadata")
+    class MetadataEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ANSWER_FIELD_NUMBER: _ClassVar[int]
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    answer: bytes
+    code: int
+    details: str
+    metadata: _containers.ScalarMap[str, str]
+    def __init__(self, answer: _Optional[bytes] = ..., code: _Optional[int] = ..., details: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ForwardRequest(_message.Message):
-    __slots__ = ("request", "caller", "client")
+    __slots__ = ("request", "caller", "client", "further")
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
     CLIENT_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_FIELD_NUMBER: _ClassVar[int]
     request: ExecuteRequest
     caller: str
     client: str
-    def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ...) -> None: ...
+    further: _containers.RepeatedCompositeFieldContainer[ForwardRequest]
+    def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ..., further: _Optional[_Iterable[_Union[ForwardRequest, _Mapping]]] = ...) -> None: ...
 
 class QueryRequest(_message.Message):
     __slots__ = ("query", "further")

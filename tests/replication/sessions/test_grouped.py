@@ -167,6 +167,7 @@ def machine_in_steps(steps: int) -> SessionMachine:
 @pytest.mark.parametrize("steps", [1, 3])
 def test_an_entry_of_many_commands_takes_several_steps_of_bounded_work(steps):
     machine = machine_in_steps(steps)
+    machine._step_commands = 800  # only bytes end a step, as in the exchange
     log = GatheringLog()
     log.machine = machine
     session = log.open()

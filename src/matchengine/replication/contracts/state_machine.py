@@ -224,11 +224,16 @@ def answers_of(machine: StateMachine, entries: Sequence[Entry]) -> Sequence[byte
     except (MachineError, NewerVersionError):
         raise
     except Exception as error:
-        raise _failure(machine, entries, f"raised {type(error).__name__}: {error}") from error
+        raise apply_error(machine, entries, error) from error
     fault = _fault_in(answers, len(entries))
     if fault:
         raise _failure(machine, entries, f"returned {fault}, and must return one bytes object for each entry")
     return answers
+
+
+def apply_error(machine: StateMachine, entries: Sequence[Entry], cause: Exception) -> MachineError:
+    """The error with which a node stops after its machine has raised ``cause`` for one of the entries."""
+    return _failure(machine, entries, f"raised {type(cause).__name__}: {cause}")
 
 
 def _fault_in(answers: object, count: int) -> str:

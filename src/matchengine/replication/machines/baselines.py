@@ -63,6 +63,8 @@ class Baseline:
 
     def is_current(self) -> bool:
         """Whether a new baseline of the same object would be like this one."""
+        if self._contents.is_untouched():
+            return True
         contents = contents_of(self.value)
         with suppress(ArithmeticError):  # a signalling NaN refuses comparisons
             return contents.size == self._contents.size and contents == self._contents
@@ -70,6 +72,8 @@ class Baseline:
 
     def matches(self, value: Any) -> bool:
         """Whether ``value`` differs at most by reads, and by the items that the program has added or removed."""
+        if value is self.value and self._contents.is_untouched():
+            return True
         with suppress(Exception):  # a comparison or a lookup of the program's objects may raise anything
             return contents_of(value) == self._contents or self._has_known_items(value) or self._was_only_read(value)
         return False

@@ -13,10 +13,12 @@ import dis
 import inspect
 import sys
 from collections import OrderedDict, defaultdict, deque
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache, lru_cache
-from itertools import chain, count, repeat
+from itertools import chain, compress, count, repeat
+from operator import is_not
 from types import FunctionType, MemberDescriptorType
 from typing import Any, Final, NamedTuple
 
@@ -54,6 +56,34 @@ def _is_own(kind: type) -> bool:
     return is_of_program(kind.__module__) and not any(directory in file for directory in _INSTALLED)
 
 
+class _Visit(NamedTuple):
+    """Objects of one class, and the parts that they had."""
+
+    kind: type
+    group: list[Any]
+    parts: list[object]
+    #: Reads add keys to a ``defaultdict``, which are no parts, but count for the size.
+    keys: int
+
+    def is_untouched(self) -> bool:
+        if _keys_in(self.kind, self.group) != self.keys:
+            return False
+        parts = _parts_of(self.kind, self.group)
+        if len(parts) != len(self.parts) or not {self.kind}.issuperset(map(type, self.group)):
+            return False
+        # A length is a new object each time, unless it is small.
+        replaced = compress(count(), map(is_not, parts, self.parts))
+        return all(_are_equal_integers(parts[place], self.parts[place]) for place in replaced)
+
+
+def _keys_in(kind: type, group: Iterable[Any]) -> int:
+    return sum(map(len, group)) if kind is defaultdict else 0
+
+
+def _are_equal_integers(one: object, other: object) -> bool:
+    return type(one) is int and type(other) is int and one == other
+
+
 @dataclass(frozen=True)
 class Contents:
     """Equal for equal data.  ``size`` is the number of values that were visited."""
@@ -62,12 +92,21 @@ class Contents:
     columns: list[object]
     #: The dicts of libraries that may fill themselves when they are read, such as a calendar of holidays.
     lazy_tables: list[Any] = field(compare=False)
+    visits: list[_Visit] = field(compare=False)
+
+    def is_untouched(self) -> bool:
+        """Whether all objects still have the very same parts, which is far quicker to tell than their new contents."""
+        try:
+            return all(map(_Visit.is_untouched, self.visits))
+        except Exception:  # noqa: BLE001 - as in contents_of
+            return False
 
 
 def contents_of(value: object) -> Contents:
     """Visits all objects of one depth and class together, so that the loops over a large table run in C."""
     columns: list[object] = []
     lazy_tables: list[Any] = []
+    visits: list[_Visit] = []
     size = 0
     numbers: dict[int, int] = {}
     counter = count()
@@ -90,11 +129,14 @@ def contents_of(value: object) -> Contents:
                 columns.append(list(map(numbers.setdefault, map(id, group), counter)))
                 if _may_be_lazy(kind):
                     lazy_tables += unseen.values()
+                visit = _Visit(kind, list(unseen.values()), [], _keys_in(kind, unseen.values()))
                 with suppress(Exception):  # a command must not fail because a constant cannot be examined
-                    level += _parts_of(kind, list(unseen.values()))
+                    visit.parts.extend(_parts_of(kind, visit.group))
+                visits.append(visit)
+                level += visit.parts
         size += sum(map(len, groups.get(defaultdict, ())))  # the defaults are no parts, but they take time
         size += sum(map(len, groups.get(bytes, ()))) // _BYTES_PER_VALUE
-    return Contents(size, columns, lazy_tables)
+    return Contents(size, columns, lazy_tables, visits)
 
 
 def _may_be_lazy(kind: type) -> bool:

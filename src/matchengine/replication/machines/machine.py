@@ -79,7 +79,7 @@ _REJECTED: Final = b"-"
 #: Separates the text of a rejection from its code.  No UTF-8 text has this byte.
 _BEFORE_CODE: Final = b"\xff"
 _MALFORMED_TEXT: Final = "malformed command"
-_MALFORMED: Final = _REJECTED + _MALFORMED_TEXT.encode()
+MALFORMED: Final = _REJECTED + _MALFORMED_TEXT.encode()
 #: Takes the sequence number of a refused command, so that the session has no gap, and a repetition of a committed
 #: command gets its first answer.  It is not JSON, so every version answers it as malformed.
 REFUSAL: Final = b""
@@ -150,22 +150,11 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """Call :meth:`execute` for each entry and return the encoded results; see :class:`matchengine.StateMachine`."""
-        class_state = codec_of(type(self)).class_state
-        class_state.before_commands()
-        answers = [self._answer(entry) for entry in entries]
-        class_state.after_commands()
+        codec = codec_of(type(self))
+        codec.class_state.before_commands()
+        answers = [codec.answer_command(self, entry) for entry in entries]
+        codec.class_state.after_commands()
         return answers
-
-    def _answer(self, entry: Entry) -> bytes:
-        token = _ENTRY.set(entry)
-        try:
-            command = codec_of(type(self)).command_in(entry)
-            encode = result_json if entry.library_level >= EXACT_MACHINES else sorted_json
-            return _DONE + encode(self.execute(command))
-        except RejectedError as error:
-            return _encode_rejection(error)
-        finally:
-            _ENTRY.reset(token)
 
     def snapshot(self) -> Iterator[bytes]:
         """Return all fields as chunks of JSON; raises UnstorableStateError, naming the field, if one cannot be stored.
@@ -205,6 +194,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 _MAX_DEPTH: Final = 64
 _LONG_NUMBER: Final = re.compile(rb"[0-9]{%d}" % _MAX_DEPTH)
 _TEXT: Final = re.compile(rb'"(?:[^"\\]++|\\.?)*+"?', re.DOTALL)
+_NOT_DIGITS_OR_OPENING: Final = bytes(set(range(256)) - set(b"0123456789[{"))
 _NOT_BRACKETS: Final = bytes(set(range(256)) - set(b"[]{}"))
 _NAME_AND_ARGUMENTS: Final = msgspec.json.Decoder(tuple[str, msgspec.Raw])
 
@@ -227,6 +217,11 @@ def is_bounded(data: bytes) -> bool:
         before = len(brackets)
         brackets = brackets.replace(b"[]", b"").replace(b"{}", b"")
     return not brackets
+
+
+def _require_bounded(data: bytes) -> None:
+    if not is_bounded(data):
+        raise ValueError("nested too deeply, or with a number that is too long")
 
 
 class _Result(Generic[R]):
@@ -326,8 +321,9 @@ class MachineCodec(Generic[C, R]):
 
     def read_command(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a command."""
-        if not is_bounded(data):
-            raise ValueError("nested too deeply, or with a number that is too long")
+        may_exceed_bounds = len(data.translate(None, _NOT_DIGITS_OR_OPENING)) >= _MAX_DEPTH
+        if may_exceed_bounds:
+            _require_bounded(data)
         return read(self.commands, data)
 
     def whole_command(self, data: bytes) -> C:
@@ -357,9 +353,21 @@ class MachineCodec(Generic[C, R]):
 
         The reason depends on the node's classes and on its msgspec, so it is not part of the replicated answer.
         """
-        if answer != _MALFORMED or (reason := self.refusal_of(data)) is None:
+        if answer != MALFORMED or (reason := self.refusal_of(data)) is None:
             return answer
         return _encode_rejection(reason)
+
+    def answer_command(self, machine: Machine[C, R], entry: Entry) -> bytes:
+        """Execute the command of a committed entry, and return its encoded result or rejection."""
+        token = _ENTRY.set(entry)
+        try:
+            command = self.command_in(entry)
+            encode = result_json if entry.library_level >= EXACT_MACHINES else sorted_json
+            return _DONE + encode(machine.execute(command))
+        except RejectedError as error:
+            return _encode_rejection(error)
+        finally:
+            _ENTRY.reset(token)
 
     def command_in(self, entry: Entry) -> C:
         """The command of a committed entry; RejectedError if it has none, and MachineError if the node must stop."""
@@ -377,7 +385,8 @@ class MachineCodec(Generic[C, R]):
 
     def _unchecked_command_in(self, entry: Entry) -> C:
         try:
-            reading = self.read_command(entry.data)
+            _require_bounded(entry.data)  # always: in every version, no __post_init__ sees unbalanced brackets
+            reading = read(self.commands, entry.data)
         except ValueError as error:
             self.on_misfit(entry, f"is rejected as malformed: {error}")
             raise RejectedError(_MALFORMED_TEXT) from error

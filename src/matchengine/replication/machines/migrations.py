@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Sequence
 from itertools import combinations
-from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
+from typing import Any, Self, TypeVar, get_type_hints
 
 import msgspec
 
@@ -57,7 +57,7 @@ class Form:
         return list(unknown_fields(self.description, self.description.type, plain, "value"))
 
 
-class Reading(NamedTuple):
+class Reading(msgspec.Struct, frozen=True):
     """A decoded value that ``form`` has yet to convert, and the fields of the bytes that it lacks."""
 
     form: Form
@@ -72,6 +72,8 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
 
     Raises ValueError with the reason of the first form if none does.
     """
+    if len(forms) == 1:
+        return _read_in(forms[0], data)
     return first_complete(forms, lambda form: _read_in(form, data))
 
 

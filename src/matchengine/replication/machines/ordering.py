@@ -10,12 +10,14 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from copy import copy
 from itertools import chain, pairwise, repeat
+from types import NoneType
 from typing import Any, Final
 
 import msgspec
 
 from matchengine.replication.machines.fields import field_names, set_field
 
+_SCALARS: Final = frozenset({NoneType, bool, int, float, str})
 _SETS: Final = (set, frozenset)
 #: What ``<`` raises for members of a set that have no order; a Decimal that is NaN raises an ArithmeticError.
 _NO_ORDER: Final = (TypeError, ArithmeticError)
@@ -24,6 +26,8 @@ _NO_ORDER: Final = (TypeError, ArithmeticError)
 def result_json(value: object) -> bytes:
     """JSON in which dicts keep their order, and sets are sorted."""
     data = msgspec.json.encode(value)  # first, because it raises for a value that contains itself
+    if type(value) in _SCALARS:
+        return data
     # msgspec writes an OrderedDict in the order of insertion, which ignores ``move_to_end``.
     needs_arranging = any(_instances(value, (*_SETS, OrderedDict)))
     return msgspec.json.encode(_arranged(value)) if needs_arranging else data

@@ -168,13 +168,15 @@ def _read_repaired(form: Form, fields: bytes, rounds: _Rounds, repairs: Repairs)
             if lacking := next((field for field in reading.unknown if field.key in steps), None):
                 raise ValueError(f"this program lacks the field {lacking}, so {error}") from error
             raise
-    reading = reading._replace(caches=[path for each in rounds for path in caches_of(each)])
+    reading = msgspec.structs.replace(reading, caches=[path for each in rounds for path in caches_of(each)])
     if not reading.unknown:
         return reading
     # The declared class lacks the fields of a subclass, which its repair has brought back.
     rewritten = read_with_placeholders(form, msgspec.json.encode(reading.value))
     held = {(field.owner, field.key) for field in rewritten.unknown}
-    return reading._replace(unknown=[field for field in reading.unknown if (field.owner, field.key) not in held])
+    return msgspec.structs.replace(
+        reading, unknown=[field for field in reading.unknown if (field.owner, field.key) not in held]
+    )
 
 
 def take_state(machine: Any, restored: Any, caches: Sequence[Path]) -> None:

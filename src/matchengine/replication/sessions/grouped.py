@@ -112,14 +112,26 @@ _COMMAND_BYTES: Final = 256
 
 
 class GroupedExecution:
-    """See :class:`matchengine.replication.contracts.state_machine.Execution`; ``index`` is that of the entry."""
+    """See :class:`matchengine.replication.contracts.state_machine.Execution`; ``index`` is that of the entry.
 
-    __slots__ = ("_answers", "_begin", "_commands", "_index", "_running")
+    A step executes at most ``step_commands``, and then calls ``on_step``.
+    """
 
-    def __init__(self, index: int, commands: Sequence[SessionCommand], begin: Begin) -> None:
+    __slots__ = ("_answers", "_begin", "_commands", "_index", "_on_step", "_running", "_step_commands")
+
+    def __init__(
+        self,
+        index: int,
+        commands: Sequence[SessionCommand],
+        begin: Begin,
+        step_commands: int,
+        on_step: Callable[[], None],
+    ) -> None:
         self._index = index
         self._commands = commands
         self._begin = begin
+        self._step_commands = step_commands
+        self._on_step = on_step
         self._answers: list[Answer] = []
         #: The command that needs further steps.
         self._running: Execution | None = None
@@ -127,9 +139,9 @@ class GroupedExecution:
     def step(self) -> tuple[bytes, ...] | None:
         """Execute the next commands, or a part of one."""
         commands, answers, work = self._commands, self._answers, 0
-        for place in range(len(answers), len(commands)):
+        for place in range(len(answers), len(commands))[: self._step_commands]:
             if work >= _STEP_BYTES:
-                return None
+                break
             command = commands[place]
             begun = self._begin(command, place) if self._running is None else self._running
             if isinstance(begun, bytes):
@@ -139,8 +151,9 @@ class GroupedExecution:
                 answers.append(answer)
                 work += _COMMAND_BYTES + len(command.payload) + size_of(answer)
             else:
-                return None
-        return encode_answers(self._index, answers)
+                break
+        self._on_step()
+        return encode_answers(self._index, answers) if len(answers) == len(commands) else None
 
     def _go_on_with(self, begun: tuple[bytes, ...] | Execution) -> Answer | None:
         """The answer to the command whose turn it is; None if it needs another step."""

@@ -42,6 +42,7 @@ from matchengine.replication.contracts.state_machine import (
     bytes_to_copy,
     finish,
 )
+from matchengine.replication.machines.command_steps import steps_for
 from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT, REFUSAL, codec_if_typed
 from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
 from matchengine.replication.raft.types import Entry
@@ -62,7 +63,7 @@ from matchengine.replication.sessions.envelopes import (
     encode_answer,
     expanded_size,
 )
-from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
+from matchengine.replication.sessions.grouped import MAX_COMMANDS, GroupedExecution, decode_commands
 from matchengine.replication.sessions.keyed import (
     KEYED,
     FirstAnswer,
@@ -83,6 +84,9 @@ from matchengine.replication.sessions.request_table import (
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
 from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
+
+#: A command of a user's program may take milliseconds, however small it is, and heartbeats wait for the end of a step.
+_PROGRAM_STEP_COMMANDS: Final = 64
 
 
 class SessionInfo(msgspec.Struct, frozen=True, gc=False):
@@ -120,8 +124,11 @@ class SessionMachine:
         #: Reads the commands of a :class:`matchengine.Machine`; None for any other state machine.
         self.codec: Final = codec_if_typed(executing)
         self.keeper: Final = keeper_of(inner)
-        self._begin_inner = _beginning_of(inner)
+        self._steps = steps_for(inner)
+        self._begin_inner = _beginning_of(inner) if self._steps is None else self._steps.answer
+        self._step_commands = MAX_COMMANDS
         if not isinstance(executing, ContextFree):
+            self._step_commands = _PROGRAM_STEP_COMMANDS
             self._begin_inner = partial(self.context.begin, self._begin_inner)
         self._owning = inner if isinstance(inner, Owning) else None
         self._divisible = inner if isinstance(inner, Divisible) else None
@@ -280,7 +287,12 @@ class SessionMachine:
         """
         self.results = []
         begun = self._begin(entry)
+        self._end_step()
         return _Answered(begun) if isinstance(begun, ANSWER_TYPES) else begun
+
+    def _end_step(self) -> None:
+        if self._steps is not None:
+            self._steps.end_step()
 
     def expanded_size(self, entry: Entry) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
@@ -424,7 +436,9 @@ class SessionMachine:
         commands = decode_commands(entry.data)
         if commands is None:
             return encode_answer(SessionStatus.MALFORMED)
-        return GroupedExecution(entry.index, commands, partial(self._command, entry))
+        return GroupedExecution(
+            entry.index, commands, partial(self._command, entry), self._step_commands, self._end_step
+        )
 
     def _compressed(self, entry: Entry) -> Answer | Execution:
         command = decode_compressed(entry.data)

@@ -174,7 +174,8 @@ class SessionTable:
         # Even a refused command shows that the client is alive, and its acknowledgement counts.
         session.last_active = self.now
         session.last_entry = index
-        self.answer_bytes -= session.acknowledge(acknowledged)
+        if acknowledged > session.acknowledged:
+            self.answer_bytes -= session.acknowledge(acknowledged)
         if sequence <= session.acknowledged:
             return SessionStatus.ALREADY_ACKNOWLEDGED
         if sequence <= session.last:
