@@ -550,20 +550,17 @@ async def test_the_time_allowed_is_for_each_slice(monkeypatch, how):
     loop = asyncio.get_running_loop()
     client, listeners = Client("127.0.0.1:1", timeout_s=10), []
 
-    async def submit(command, heard, *, keeps=True):
-        listeners.append(heard)
-        return loop.create_future()
-
     async def consume():
         if how == "apply":
             return await client.apply(b"x")
         return [part async for part in client.slices(b"x")]
 
-    monkeypatch.setattr(client.session, "submit", submit)
+    monkeypatch.setattr(client.session, "require_open", lambda: None)
+    monkeypatch.setattr(client.session.driver, "add", lambda _command, ticket: listeners.append(ticket.heard))
     task = asyncio.create_task(consume())
     await loop.passes(1)
     for _ in range(5):
-        listeners[0](pb.ApplyResponse(answer=b"x"))
+        listeners[0](pb.ApplyResponse(answer=b"x", more=True))
         await loop.passes(0)
         await loop.passes(9)
         assert not task.done()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from types import TracebackType
@@ -11,11 +12,13 @@ import grpc
 
 from matchengine.errors import RefusedError, SessionRefusedError, StoppedError
 from matchengine.replication.client.channel_pool import TlsPath
+from matchengine.replication.client.gathered_commands import BatchingStream, GatheredCommands
 from matchengine.replication.client.gathered_queries import GatheredQueries
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.query_calls import QueryCalls
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.shared_calls import SharedCalls
 from matchengine.replication.client.single_commands import error_of, until_answered
 from matchengine.replication.client.watches import ClientWatches
 from matchengine.replication.ingress.request_ids import check_request_id
@@ -90,8 +93,9 @@ class Client(SessionClient[bytes, bytes]):
     Use it with ``async with``, in one event loop.  Each command takes effect exactly once, even across failovers.
 
     ``addresses`` lists one or more nodes, as ``"host:port,host:port"`` or a sequence; any one is enough to find the
-    leader.  ``name`` labels the session, ``timeout_s`` limits how long a call waits, and ``window`` limits the commands
-    in flight.  ``tls`` is the directory of a certificate (``docs/guides/security.md``).
+    leader.  ``name`` labels the session, and ``timeout_s`` limits how long a call waits.  Concurrent commands travel
+    in batches; ``window`` limits the batches in flight, and below 64 also the commands of each.  ``tls`` is the
+    directory of a certificate (``docs/guides/security.md``).
     """
 
     def __init__(
@@ -103,7 +107,13 @@ class Client(SessionClient[bytes, bytes]):
         window: int = WINDOW,
         tls: TlsPath = "",
     ) -> None:
-        super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
+        super().__init__(
+            MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls, new_stream=BatchingStream
+        )
+        self._commands = GatheredCommands(self.session, window)
+        self._id_calls = SharedCalls(self._execute)
+        #: Each command with an id counts as a call, and more at a time would only get the client's calls refused.
+        self._id_window = asyncio.Semaphore(window)
         reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
         self._queries = GatheredQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
@@ -127,7 +137,10 @@ class Client(SessionClient[bytes, bytes]):
         """Close the watches, the session and the connections."""
         self._watches.close()
         await self._queries.stop(StoppedError("the client was closed"))
-        await super().close()
+        try:
+            await super().close()
+        finally:
+            await self._commands.close()
 
     def check(self, command: bytes) -> None:
         """Raise TypeError if the command is not ``bytes``, and RefusedError if it is too large for a log entry.
@@ -145,9 +158,44 @@ class Client(SessionClient[bytes, bytes]):
         Raises UnknownOutcomeError on a timeout; the command may still take effect.  For ``request_id`` see
         :meth:`MachineClient.apply`.
         """
-        if request_id is None:
-            return await super().apply(command)
-        return await _apply_with_id(self, command, request_id)
+        if request_id is not None:
+            return await self._apply_with_id(command, request_id)
+        self.check(command)
+        self.session.require_open()
+        call = self._commands.add(command, self.timeout_s)
+        try:
+            return await call.future
+        except TimeoutError:
+            raise self._no_answer(is_sent=call.is_sent) from None
+
+    async def _apply_with_id(self, command: bytes, request_id: str, normal_form: bytes = b"") -> bytes:
+        self.check(command)
+        check_request_id(request_id)
+        self.session.require_open()
+        request = pb.ExecuteRequest(command=command, request_id=request_id, normal_form=normal_form)
+
+        async def attempt() -> bytes:
+            async with self._id_window:
+                return await self._id_calls.execute(request)
+
+        return await until_answered(attempt, self.timeout_s, has_id=True)
+
+    async def _execute(self, make_request: Callable[[], pb.ExecuteRequest]) -> pb.ExecuteResponse:
+        async def execute(leader: str) -> pb.ExecuteResponse:
+            stub = MachineStub(self.channels.get(leader))
+            response: pb.ExecuteResponse = await stub.Execute(make_request(), timeout=self.timeout_s)
+            return response
+
+        try:
+            return await self.session.call_leader(execute)
+        except grpc.aio.AioRpcError as error:
+            raise error_of(error) from error
+
+    async def _submit(
+        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool
+    ) -> asyncio.Future[bytes]:
+        self.session.require_open()
+        return await self._commands.submit(command, heard, keeps=keeps)
 
     async def query(self, request: bytes) -> bytes:
         """Run a linearizable query on any node, and return the machine's answer.
@@ -169,24 +217,6 @@ class Client(SessionClient[bytes, bytes]):
         async with aclosing(self._watches.watch(request, reads, lambda: self.session.leader)) as answers:
             async for answer in answers:
                 yield answer
-
-
-async def _apply_with_id(client: Client, command: bytes, request_id: str, normal_form: bytes = b"") -> bytes:
-    client.check(command)
-    check_request_id(request_id)
-    request = pb.ExecuteRequest(command=command, request_id=request_id, normal_form=normal_form)
-
-    async def execute(leader: str) -> bytes:
-        response: pb.ExecuteResponse = await MachineStub(client.channels.get(leader)).Execute(request)
-        return response.answer
-
-    async def attempt() -> bytes:
-        try:
-            return await client.session.call_leader(execute)
-        except grpc.aio.AioRpcError as error:
-            raise error_of(error) from error
-
-    return await until_answered(attempt, client.timeout_s, has_id=True)
 
 
 class MachineClient(Generic[C, R]):
@@ -251,7 +281,7 @@ class MachineClient(Generic[C, R]):
         if request_id is None:
             answer = await self._client.apply(payload)
         else:
-            answer = await _apply_with_id(self._client, payload, request_id, sorted_json(command))
+            answer = await self._client._apply_with_id(payload, request_id, sorted_json(command))  # noqa: SLF001 - not for users
         return self._codec.result_in(answer)
 
     async def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:

@@ -8,7 +8,9 @@ that was reached, because all nodes have the same bytes.  There is no IO and no 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sized
 from enum import Enum
+from itertools import islice
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from matchengine.errors import (
@@ -24,6 +26,7 @@ from matchengine.replication.sessions import SessionStatus
 
 C = TypeVar("C")
 T = TypeVar("T")
+S = TypeVar("S", bound=Sized)
 
 #: Time for a node that still reports to be the leader to make progress, in seconds.
 TIMEOUT_S: Final = 5.0
@@ -104,6 +107,18 @@ class CommandQueue(Generic[C, T]):
             return None
         self._written += 1
         return self._queue[self._written - 1]
+
+    def further_to_write(self: CommandQueue[S, T], max_count: int, max_bytes: int) -> list[S]:
+        """The commands that share a request with the one from :meth:`next_to_write`; they count as written too."""
+        further = []
+        room = max_bytes
+        for numbered in islice(self._queue, self._written, self._written + max_count):
+            room -= len(numbered.command)
+            if room < 0:
+                break
+            further.append(numbered.command)
+        self._written += len(further)
+        return further
 
     def stream_ended(self) -> None:
         """The stream has ended: all commands have to be written again."""

@@ -68,10 +68,17 @@ class Gathering(Generic[C]):
         #: How much of a batch those need.
         self._needed = 0
         self._in_flight: dict[asyncio.Task[Any] | None, list[C]] = {}
+        #: How many of those tasks have not begun to run.
+        self._starting = 0
         self._is_sending_soon = False
         #: One for all callers.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
         self._timer_s = inf
+
+    @property
+    def has_waiting(self) -> bool:
+        """Whether there are callers that ``send`` has not got yet."""
+        return bool(self._waiting or self._starting)
 
     def add(self, caller: C) -> None:
         """Queue a caller; one that needs more than ``max_room`` is sent alone.
@@ -95,6 +102,7 @@ class Gathering(Generic[C]):
                 task.cancel()
             await asyncio.wait(tasks)
         self._in_flight.clear()
+        self._starting = 0
 
     # --- batches ---------------------------------------------------------------------------
 
@@ -112,6 +120,7 @@ class Gathering(Generic[C]):
         self._is_sending_soon = False
         while self._waiting and self._may_send() and (callers := self._next_callers()):
             self._in_flight[asyncio.get_running_loop().create_task(self._execute(callers))] = callers
+            self._starting += 1
         if not self._in_flight:
             self._set_timer(inf)
 
@@ -128,6 +137,7 @@ class Gathering(Generic[C]):
         return callers
 
     async def _execute(self, callers: list[C]) -> None:
+        self._starting -= 1
         try:
             again = await self._send_together(callers)
         except Exception as error:  # noqa: BLE001 - the callers raise it

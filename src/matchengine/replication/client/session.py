@@ -31,7 +31,7 @@ from matchengine.errors import (
     WrongClusterError,
 )
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
+from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError, NumberedCommand
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
@@ -114,20 +114,24 @@ class Assembly(Protocol[A_co]):
         ...
 
 
-class _Ticket(Generic[A]):
-    """A caller that waits for an answer.  ``heard`` gets each response; with ``keeps`` they are also joined."""
+class Ticket(Generic[A]):
+    """A caller that waits for an answer.  ``heard`` gets each response; with ``keeps`` they are also joined.
 
-    __slots__ = ("assembly", "future", "heard", "keeps")
+    ``on_end`` is called when the command has left the queue, also if the caller has given up.
+    """
+
+    __slots__ = ("assembly", "future", "heard", "keeps", "on_end")
 
     def __init__(self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool) -> None:
         self.future = future
         self.heard = heard
         self.keeps = keeps
+        self.on_end: Callable[[], object] | None = None
         self.assembly: Assembly[A] | None = None
 
 
 class ClientSession(Generic[C, A]):
-    """One session of a cluster; ``window`` commands may be unanswered.
+    """One session of a cluster; ``window`` commands, or batches of them, may be unanswered.
 
     ``watch``, if set, is called after every command written and every answer received.  ``new_stream`` opens a stream
     to the node at an address; by default over gRPC.
@@ -150,9 +154,9 @@ class ClientSession(Generic[C, A]):
         #: Why the last stream could not be opened, if that takes time.
         self.stream_failure = ""
         self.wire = wire
-        self._new_stream = new_stream or _Stream
+        self._new_stream = new_stream or GrpcStream
         self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
-        self.driver: SessionDriver[C, _Ticket[A]] = SessionDriver(nodes.given, self._calls, self, nodes.members)
+        self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(nodes.given, self._calls, self, nodes.members)
         self._nodes = nodes
         self._room = asyncio.Semaphore(window)
         self._window = window
@@ -323,6 +327,24 @@ class ClientSession(Generic[C, A]):
         ``heard``, if given, is called with every response, of which an answer in slices has many.  Unless the session
         ``keeps`` them, the future gets the last one only.
         """
+        await self._take_room()
+        return self._queue(command, heard, keeps=keeps)
+
+    async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> None:
+        """Wait for one place in the window, queue the commands from ``take()``, and return when all have ended."""
+        await self._take_room()
+        try:
+            if batch := take():
+                ended = asyncio.Event()
+                _, last = batch[-1]
+                last.on_end = ended.set
+                for command, ticket in batch:
+                    self.driver.add(command, ticket)
+                await ended.wait()
+        finally:
+            self._room.release()
+
+    async def _take_room(self) -> None:
         self.require_open()
         await self._room.acquire()
         try:
@@ -330,7 +352,6 @@ class ClientSession(Generic[C, A]):
         except MatchEngineError:
             self._room.release()
             raise
-        return self._queue(command, heard, keeps=keeps)
 
     async def submit_when_ready(self, prepare: Callable[[], Prepared[C] | None]) -> asyncio.Future[A] | None:
         """Wait for room and for a leader, and only then ``prepare`` a command; the future gets its last response.
@@ -351,7 +372,9 @@ class ClientSession(Generic[C, A]):
 
     def _queue(self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool) -> asyncio.Future[A]:
         future: asyncio.Future[A] = asyncio.get_running_loop().create_future()
-        self.driver.add(command, _Ticket(future, heard, keeps=keeps))
+        ticket = Ticket(future, heard, keeps=keeps)
+        ticket.on_end = self._room.release
+        self.driver.add(command, ticket)
         return future
 
     async def alone(self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]]) -> R:
@@ -378,7 +401,7 @@ class ClientSession(Generic[C, A]):
 
     async def _until_answered(
         self,
-        lone: LoneCommand[C, _Ticket[A]],
+        lone: LoneCommand[C, Ticket[A]],
         call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]],
     ) -> R:
         while True:
@@ -414,7 +437,7 @@ class ClientSession(Generic[C, A]):
     def session_opened(self) -> None:
         """The session has its id.  :meth:`open` returns when there is a stream as well."""
 
-    def session_over(self, error: MatchEngineError, tickets: list[_Ticket[A]]) -> None:
+    def session_over(self, error: MatchEngineError, tickets: list[Ticket[A]]) -> None:
         """The session has ended; these commands have no answer."""
         self._failure = error
         if self._opened is not None and not self._opened.done():
@@ -422,10 +445,11 @@ class ClientSession(Generic[C, A]):
         for ticket in tickets:
             if not ticket.future.done():
                 ticket.future.set_exception(error)
-            self._room.release()
+            if ticket.on_end is not None:
+                ticket.on_end()
         self._has_leader.set()
 
-    def sliced(self, ticket: _Ticket[A], response: Any, known: int) -> None:
+    def sliced(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Take a slice of an answer, but not the last."""
         if ticket.future.done():
             return
@@ -438,10 +462,11 @@ class ClientSession(Generic[C, A]):
         if ticket.heard is not None:
             ticket.heard(response)
 
-    def answered(self, ticket: _Ticket[A], response: Any, known: int) -> None:
+    def answered(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Take an answer, or its last slice, and complete the command."""
-        self._room.release()
-        self._nodes.answered(self.driver.leader)
+        if ticket.on_end is not None:
+            ticket.on_end()
+            self._nodes.answered(self.driver.leader)
         if ticket.future.done():
             return
         try:
@@ -451,7 +476,7 @@ class ClientSession(Generic[C, A]):
             ticket.future.set_exception(self._calls.error_for(error))
             raise
 
-    def _complete(self, ticket: _Ticket[A], response: Any, known: int) -> None:
+    def _complete(self, ticket: Ticket[A], response: Any, known: int) -> None:
         if known:
             response = self.wire.rest(response, known)
         if ticket.heard is not None:
@@ -500,7 +525,7 @@ def _allows_renewal(ending: MatchEngineError) -> bool:
     return isinstance(ending, SessionExpiredError | SessionRefusedError | UnknownOutcomeError)
 
 
-class _Stream(Generic[C, A]):
+class GrpcStream(Generic[C, A]):
     """See :class:`client.contracts.CommandStream`: two tasks, one that writes and one that reads."""
 
     def __init__(self, session: ClientSession[C, A], calls: Calls, leader: str) -> None:
@@ -513,9 +538,11 @@ class _Stream(Generic[C, A]):
         session.conversing(on=True)
 
     def write(self) -> None:
+        """Write the commands that are in the queue."""
         self._more.set()
 
     def cancel(self) -> None:
+        """End the stream."""
         self._session.conversing(on=False)
         for task in self._tasks:
             task.cancel()
@@ -526,14 +553,7 @@ class _Stream(Generic[C, A]):
         session, commands = self._session, self._session.driver.commands
         while True:
             while (numbered := commands.next_to_write()) is not None:
-                request = session.wire.request(
-                    commands.session_id,
-                    numbered.sequence,
-                    commands.acknowledged,
-                    numbered.command,
-                    numbered.position,
-                )
-                await self._stream.write(request)
+                await self._stream.write(self._request(numbered))
                 if session.watch is not None:
                     session.watch()
             self._more.clear()
@@ -543,10 +563,7 @@ class _Stream(Generic[C, A]):
         session, driver = self._session, self._session.driver
         try:
             while (response := await self._stream.read()) is not grpc.aio.EOF:
-                part = None
-                if response.more or response.position:
-                    part = SliceBounds(response.position, session.wire.size(response), response.more)
-                driver.take(self, response.sequence, response.status, response, part)
+                self._take(response)
                 if session.watch is not None:
                     session.watch()
             driver.failed(self, CallFailure("the stream has ended"))
@@ -554,6 +571,18 @@ class _Stream(Generic[C, A]):
             driver.failed(self, failure(error))
         except BundleError as error:
             driver.failed(self, CallFailure(str(error)))
+
+    def _request(self, numbered: NumberedCommand[C, Ticket[A]]) -> Any:
+        commands = self._session.driver.commands
+        return self._session.wire.request(
+            commands.session_id, numbered.sequence, commands.acknowledged, numbered.command, numbered.position
+        )
+
+    def _take(self, response: Any) -> None:
+        part = None
+        if response.more or response.position:
+            part = SliceBounds(response.position, self._session.wire.size(response), response.more)
+        self._session.driver.take(self, response.sequence, response.status, response, part)
 
 
 class SessionClient(Generic[C, A]):
@@ -616,7 +645,10 @@ class SessionClient(Generic[C, A]):
     async def submit(self, command: C) -> asyncio.Future[A]:
         """Wait for room in the window, queue one command, and return a future for its response."""
         self.check(command)
-        return await self.session.submit(command)
+        return await self._submit(command, None, keeps=True)
+
+    async def _submit(self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool) -> asyncio.Future[A]:
+        return await self.session.submit(command, heard, keeps=keeps)
 
     async def apply(self, command: C) -> A:
         """Send one command and return its response.
@@ -648,7 +680,7 @@ class SessionClient(Generic[C, A]):
         future: asyncio.Future[A] | None = None
         try:
             async with asyncio.timeout(self.timeout_s):
-                future = await self.session.submit(command, queue.put_nowait, keeps=False)
+                future = await self._submit(command, queue.put_nowait, keeps=False)
                 future.add_done_callback(lambda _: queue.put_nowait(None))
                 response = await queue.get()
             while response is not None:

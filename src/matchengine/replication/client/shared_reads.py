@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeVar, cast
 from weakref import WeakKeyDictionary, WeakSet
 
@@ -62,9 +62,7 @@ class SharingChannel:
             result = await self._open_stream().read(method, data, timeout_s)
             if not result.code:
                 return response_deserializer(result.response)
-            code = _CODES.get(result.code, grpc.StatusCode.UNKNOWN)
-            metadata = grpc.aio.Metadata(*result.metadata.items())
-            raise grpc.aio.AioRpcError(code, grpc.aio.Metadata(), metadata, result.details)
+            raise rpc_error(result.code, result.details, result.metadata)
 
         def call(request: Any, *, timeout: float | None = None, **others: Any) -> Any:
             return alone(request, timeout=timeout, **others) if others or not timeout else shared(request, timeout)
@@ -92,6 +90,12 @@ class SharingChannel:
     def __getattr__(self, name: str) -> Any:
         """Everything else is the channel's own."""
         return getattr(self._channel, name)
+
+
+def rpc_error(code: int, details: str, metadata: Mapping[str, str]) -> grpc.aio.AioRpcError:
+    """What a call of its own would have raised, for a status that has come inside a response."""
+    trailing = grpc.aio.Metadata(*metadata.items())
+    return grpc.aio.AioRpcError(_CODES.get(code, grpc.StatusCode.UNKNOWN), grpc.aio.Metadata(), trailing, details)
 
 
 def stub_on(channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) -> S:

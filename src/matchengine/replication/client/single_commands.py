@@ -1,4 +1,4 @@
-"""Commands that go to the leader by a call of their own: those with a request id, and those that a follower forwards.
+"""Commands that go to the leader outside a session: those with a request id, and those that a follower forwards.
 
 Rules of this file.  A command that may have been executed is repeated only if it has a request id.  From then on, no
 error says that it was not executed, unless the leader has looked the id up.

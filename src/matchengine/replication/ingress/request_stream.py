@@ -33,6 +33,11 @@ async def answer(commands: Commands[Q, R], request: Q) -> R:
     return await commands.whole(request, await (await commands.propose(request)), MAX_UNARY_BYTES)
 
 
+def message_bytes(request: CommandRequest) -> int:
+    """The size of the serialized request."""
+    return request.ByteSize()
+
+
 class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
     """A request that has no answer yet."""
 
@@ -44,7 +49,8 @@ class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
 class RequestStream(Generic[Q, R]):
     """One stream.  :meth:`read` and :meth:`write` run side by side; when :meth:`write` ends, the stream has ended.
 
-    ``end`` is what ``transport`` gives after the last request.  ``memory`` is shared by all calls of the client.
+    ``end`` is what ``transport`` gives after the last request.  ``memory`` is shared by all calls of the client,
+    and ``memory_for`` says how many of its bytes a request takes.
     """
 
     def __init__(
@@ -54,11 +60,13 @@ class RequestStream(Generic[Q, R]):
         end: object,
         new_signal: Callable[[], Signal],
         memory: RequestMemory,
+        memory_for: Callable[[Q], int] = message_bytes,
     ) -> None:
         self._commands = commands
         self._transport = transport
         self._end = end
         self._memory = memory
+        self._memory_for = memory_for
         self._unanswered: deque[_Proposed[Q]] = deque()
         self._unanswered_bytes = 0
         self._has_ended = False
@@ -79,7 +87,7 @@ class RequestStream(Generic[Q, R]):
         self._arrived.set()
 
     async def _propose(self, request: Q) -> None:
-        size = request.ByteSize()
+        size = self._memory_for(request)
         self._memory.hold(size)
         try:
             while not self._has_room(size):

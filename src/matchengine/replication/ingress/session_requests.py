@@ -11,7 +11,7 @@ With certificates, a session belongs to the identity that opened it, with which 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from typing import Final, Protocol
 
 from msgspec.structs import replace
@@ -91,6 +91,18 @@ class SessionRequests:
         if deadline_ns and self._machine.levels.library >= DEADLINES:
             numbered = with_deadline(numbered, deadline_ns)
         return self._node.propose_command(numbered)
+
+    async def propose_batch(self, request: NumberedRequest, commands: Sequence[bytes]) -> list[PendingOutcome]:
+        """Propose commands with consecutive sequences.  A refusal of the first without an entry holds for all."""
+        first = await self.propose(request, commands[0])
+        if isinstance(first, _Refused):
+            return [first] * len(commands)
+        session_id, acknowledged = request.session_id, request.acknowledged
+        further = [
+            self._node.propose_command(SessionCommand(session_id, sequence, acknowledged, command))
+            for sequence, command in enumerate(commands[1:], request.sequence + 1)
+        ]
+        return [first, *further]
 
     async def open(self, name: str, draw_id: Callable[[], int]) -> SessionAnswer:
         """Open a session; ``draw_id`` gives random ids.  The answer's value is the id if the status is OK."""

@@ -4,45 +4,39 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 import grpc
-from msgspec.structs import replace
 
 from matchengine.errors import RefusedError
 from matchengine.replication.admission.caller import CALLER, CLIENT
 from matchengine.replication.auth.identity import is_client
 from matchengine.replication.contracts.state_machine import Queryable
-from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
 from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.ingress.request_stream import answer
-from matchengine.replication.ingress.session_requests import SessionRequests
-from matchengine.replication.ingress.slices import require_fits, slices
 from matchengine.replication.ingress.watches import Update, Watches
 from matchengine.replication.machines.machine import Machine, codec_of
-from matchengine.replication.server.checks import check_numbering, require_at_most
+from matchengine.replication.server.applied_commands import AppliedCommands, memory_for, require_single
+from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.replication.server.query_batches import serve_batch
-from matchengine.replication.server.sessions import sessions_of, wire_status
+from matchengine.replication.server.sessions import sessions_of
+from matchengine.replication.server.shared_calls import execute_all
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
-from matchengine.replication.sessions import MAX_COMMAND_BYTES, SessionAnswer, decode_answer
-from matchengine.util.answers import size_of, whole
+from matchengine.replication.sessions import MAX_COMMAND_BYTES
 from matchengine.v1 import machine_pb2
 from matchengine.v1.machine_pb2_grpc import MachineServicer, add_MachineServicer_to_server
 
 if TYPE_CHECKING:
-    from matchengine.replication.contracts.backend import Outcome
     from matchengine.replication.host.raft_node import AddServices, RaftNode
 
 logger = logging.getLogger(__name__)
 
 SERVICE: Final = "matchengine.v1.Machine"
-#: Upper bound on the size of a response without its answer.
-_RESPONSE_BYTES: Final = 64
 
 #: Raises InvalidArgumentError for a command that must not get into the log.  A machine that stops at
 #: commands of a newer layout needs one, or any client could stop the whole cluster.  A ``Machine`` needs
@@ -54,56 +48,6 @@ def accept_any(_command: bytes) -> None:
     """The check for a machine that can execute any bytes."""
 
 
-class _Commands:
-    """See :class:`matchengine.replication.ingress.contracts.Commands`."""
-
-    def __init__(self, node: RaftNode, check: CommandCheck) -> None:
-        self._requests = SessionRequests(node, sessions_of(node))
-        self._check = check
-        self._codec = sessions_of(node).codec
-        self._context = sessions_of(node).context
-
-    async def propose(self, request: machine_pb2.ApplyRequest) -> PendingOutcome:
-        check_numbering(request.session_id, request.sequence, request.acknowledged)
-        command = request.command
-        require_at_most("command", len(command), MAX_COMMAND_BYTES, "bytes")
-        self._check(command)
-        return await self._requests.propose(request, command)
-
-    def _reply(self, request: machine_pb2.ApplyRequest, outcome: Outcome) -> SessionAnswer:
-        reply = decode_answer(outcome.result)
-        if self._codec is None:
-            return reply
-        return replace(reply, payload=self._context.run(self._codec.explained, reply.payload, request.command))
-
-    async def slices(
-        self, request: machine_pb2.ApplyRequest, outcome: Outcome
-    ) -> AsyncIterator[machine_pb2.ApplyResponse]:
-        reply = self._reply(request, outcome)
-        status = wire_status(reply.status)
-        for data, position, more in slices(request, reply):
-            yield machine_pb2.ApplyResponse(
-                sequence=request.sequence,
-                status=status,
-                index=reply.value,
-                place=reply.place,
-                answer=data,
-                position=position,
-                more=more,
-            )
-
-    async def whole(self, request: machine_pb2.ApplyRequest, outcome: Outcome, limit: int) -> machine_pb2.ApplyResponse:
-        reply = self._reply(request, outcome)
-        require_fits(request.sequence, size_of(reply.payload) + _RESPONSE_BYTES, limit)
-        return machine_pb2.ApplyResponse(
-            sequence=request.sequence,
-            status=wire_status(reply.status),
-            index=reply.value,
-            place=reply.place,
-            answer=whole(reply.payload),
-        )
-
-
 class MachineService(MachineServicer):
     """See ``proto/matchengine/v1/machine.proto``."""
 
@@ -112,7 +56,7 @@ class MachineService(MachineServicer):
         self._inner = sessions_of(node).inner
         self._context = sessions_of(node).context
         self._is_queryable = isinstance(self._inner, Queryable)  # once, because it takes as long as a small query
-        self._commands = _Commands(node, check)
+        self._commands = AppliedCommands(node, check)
         self._check = check
         self.own_commands = OwnCommands(node)
         self.watches = Watches(node.group, self._answer, asyncio.sleep, asyncio.Event, self._version)
@@ -127,6 +71,7 @@ class MachineService(MachineServicer):
     @unary
     async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
         """Execute one command, once."""
+        require_single(request)
         return await answer(self._commands, request)
 
     async def ApplyStream(
@@ -135,11 +80,14 @@ class MachineService(MachineServicer):
         context: grpc.aio.ServicerContext[machine_pb2.ApplyRequest, machine_pb2.ApplyResponse],
     ) -> None:
         """Execute commands in order, many in flight."""
-        await answer_stream(self._commands, context)
+        await answer_stream(self._commands, context, memory_for)
 
     @unary
     async def Execute(self, request: machine_pb2.ExecuteRequest) -> machine_pb2.ExecuteResponse:
-        """Execute a client's command once for its request id."""
+        """Execute each of a client's commands once for its request id."""
+        return await execute_all(request, self._execute_with_id, self._node.admission.calls)
+
+    async def _execute_with_id(self, request: machine_pb2.ExecuteRequest) -> bytes:
         check_request_id(request.request_id)
         require_at_most("normal_form", len(request.normal_form), MAX_COMMAND_BYTES, "bytes")
         self._check(request.command)
@@ -147,15 +95,18 @@ class MachineService(MachineServicer):
         if not is_client(identity):
             CALLER.set("")  # a repetition may come from the client of another node, or from Node.apply
         # A machine may grant rights by the session's name, so a client must not get the session of the nodes.
-        return machine_pb2.ExecuteResponse(answer=await self.own_commands.execute(request, identity))
+        return await self.own_commands.execute(request, identity)
 
     @unary
     async def Forward(self, forwarded: machine_pb2.ForwardRequest) -> machine_pb2.ExecuteResponse:
-        """Execute the command of a follower's program as if its caller had called this node."""
+        """Execute the commands of a follower's program as if their callers had called this node."""
+        return await execute_all(forwarded, self._execute_forwarded, self._node.admission.calls)
+
+    async def _execute_forwarded(self, forwarded: machine_pb2.ForwardRequest) -> bytes:
         self._check(forwarded.request.command)
         CALLER.set(forwarded.caller)
         CLIENT.set(forwarded.client)
-        return machine_pb2.ExecuteResponse(answer=await self.own_commands.execute(forwarded.request))
+        return await self.own_commands.execute(forwarded.request)
 
     @unary
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:

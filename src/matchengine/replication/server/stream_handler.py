@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import TypeVar
 
 import grpc
@@ -13,7 +14,7 @@ from matchengine.replication.admission.caller import REQUEST_MEMORY
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.ingress.contracts import CommandRequest, Commands
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.replication.ingress.request_stream import RequestStream
+from matchengine.replication.ingress.request_stream import RequestStream, message_bytes
 from matchengine.replication.server.checks import unparsable
 from matchengine.replication.server.errors import abort
 from matchengine.replication.transport.bundles import BundledStream, BundleError
@@ -22,12 +23,14 @@ Q = TypeVar("Q", bound=CommandRequest)
 R = TypeVar("R")
 
 
-async def answer_stream(commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R]) -> None:
+async def answer_stream(
+    commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R], memory_for: Callable[[Q], int] = message_bytes
+) -> None:
     """Answer all requests of a stream; its first failure becomes the status of the call."""
     memory = REQUEST_MEMORY.get() or RequestMemory()
     bundled = BundledStream(context, asyncio.create_task, is_client=False, memory=memory)
     try:
-        failure = await _failure_of(RequestStream(commands, bundled, grpc.aio.EOF, asyncio.Event, memory))
+        failure = await _failure_of(RequestStream(commands, bundled, grpc.aio.EOF, asyncio.Event, memory, memory_for))
         await bundled.flush()
     finally:
         bundled.close()

@@ -1,0 +1,66 @@
+"""Concurrent commands without a session share a call of ``Machine.Execute`` or ``Machine.Forward``.
+
+Rules of this file.  Each command returns and raises what a call of its own would.  A request is made only when it can
+be sent, without the commands that were given up: after a long outage, their request ids might be forgotten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from copy import copy
+from math import inf
+from typing import Final, Generic, TypeVar
+
+from matchengine.errors import NotSentError
+from matchengine.replication.client.gathering import Call, Gathering
+from matchengine.replication.client.shared_reads import rpc_error
+from matchengine.replication.client.single_commands import error_of
+from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
+from matchengine.v1 import machine_pb2 as pb
+
+Q = TypeVar("Q", pb.ExecuteRequest, pb.ForwardRequest)
+
+#: Keeps a full batch at 1 MiB.
+_BYTES_PER_ROOM: Final = 8 * 1024
+
+
+class _Caller(Call[bytes], Generic[Q]):
+    __slots__ = ("request",)
+
+    def __init__(self, request: Q) -> None:
+        super().__init__(inf, room=1 + request.ByteSize() // _BYTES_PER_ROOM)
+        self.request: Q = request
+
+
+class SharedCalls(Generic[Q]):
+    """``call(make_request)`` makes one call to the leader, and raises the errors of this package."""
+
+    def __init__(self, call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]]) -> None:
+        self._call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]] = call
+        self._gathering: Gathering[_Caller[Q]] = Gathering(self._send, max_room=MAX_BATCH_COMMANDS)
+
+    async def execute(self, request: Q) -> bytes:
+        """The machine's answer to one attempt at a command."""
+        caller = _Caller(request)
+        self._gathering.add(caller)
+        return await caller.future
+
+    async def _send(self, callers: list[_Caller[Q]]) -> Sequence[_Caller[Q]]:
+        sent: list[_Caller[Q]] = []
+
+        def make_request() -> Q:
+            sent.extend(caller for caller in callers if not caller.future.done())
+            if not sent:
+                raise NotSentError("all callers have given up")
+            request: Q = copy(sent[0].request)
+            request.further.extend([caller.request for caller in sent[1:]])
+            return request
+
+        response = await self._call(make_request)
+        results = response.results or [pb.ExecuteResult(answer=response.answer)]
+        for caller, result in zip(sent, results, strict=False):
+            if result.code:
+                caller.fail(error_of(rpc_error(result.code, result.details, result.metadata)))
+            else:
+                caller.succeed(result.answer)
+        return sent[len(results) :]

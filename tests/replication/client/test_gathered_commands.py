@@ -1,0 +1,114 @@
+"""Commands of concurrent callers share requests, and each keeps its order, answer, timeout and cancellation."""
+
+import asyncio
+
+import pytest
+
+from async_waiting import until
+from matchengine import Client, Levels
+from matchengine.errors import NotSentError, SessionRefusedError, StoppedError
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS
+from matchengine.replication.sessions import raise_levels_envelope
+
+COMMANDS = [b"%d" % number for number in range(200)]
+
+
+@pytest.fixture
+async def cluster(memory_cluster):
+    async with memory_cluster(2) as cluster:
+        cluster.knows_slices = True
+        cluster.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
+        yield cluster
+
+
+@pytest.fixture
+async def client(cluster):
+    async with Client([node.address for node in cluster.nodes], timeout_s=120) as client:
+        await client.apply(b"hello")
+        cluster.recorder.commands.clear()
+        cluster.batches.clear()
+        yield client
+
+
+async def apply_all(cluster, client, commands):
+    assert await asyncio.gather(*map(client.apply, commands)) == [b"did " + each for each in commands]
+    assert cluster.recorder.commands == commands
+
+
+async def test_concurrent_commands_share_requests(cluster, client):
+    await apply_all(cluster, client, COMMANDS)
+    assert [size for _, size in cluster.batches] == [128, 72]
+
+
+@pytest.mark.parametrize("is_successor_old", [False, True])
+async def test_commands_that_are_answered_in_part_continue_at_the_next_leader(cluster, client, is_successor_old):
+    first, successor = cluster.nodes
+
+    def cut(node, position):
+        is_cut = node is first and position > 0
+        if is_cut:
+            cluster.leader = successor
+        return is_cut
+
+    cluster.cut = cut
+    cluster.takes_further = lambda node: node is first or not is_successor_old
+    await apply_all(cluster, client, COMMANDS[:140])
+    cluster.recorder.commands.clear()
+    await apply_all(cluster, client, COMMANDS[:3])
+    assert cluster.batches[-1] == (successor, 1 if is_successor_old else 3)
+
+
+async def test_a_command_that_is_given_up_before_its_batch_is_dropped(cluster, client):
+    calls = [asyncio.create_task(client.apply(each)) for each in (b"a", b"b", b"c")]
+    await asyncio.sleep(0)
+    calls.pop(1).cancel()
+    assert await asyncio.gather(*calls) == [b"did a", b"did c"]
+    assert cluster.recorder.commands == [b"a", b"c"]
+
+
+async def test_a_timeout_ends_only_its_own_call(cluster, client):
+    patient = asyncio.create_task(client.apply(b"a"))
+    await asyncio.sleep(0)
+    client.timeout_s = 0
+    with pytest.raises(NotSentError):
+        await client.apply(b"b")
+    assert await patient == b"did a"
+    assert cluster.recorder.commands == [b"a"]
+
+
+async def test_a_batch_ends_although_its_callers_have_left(cluster, client):
+    cluster.leader = None
+    for count in (1, 2):
+        call = asyncio.create_task(client.apply(b"a"))
+        await until(lambda count=count: len(client.session.driver.commands) == count)
+        call.cancel()
+    cluster.leader = cluster.nodes[0]
+    assert await client.apply(b"b") == b"did b"
+    assert cluster.recorder.commands == [b"a", b"a", b"b"]
+
+
+@pytest.mark.parametrize("turns", range(4))
+async def test_submit_keeps_its_place_among_gathered_commands(cluster, client, turns):
+    first = asyncio.create_task(client.apply(b"a"))
+    for _ in range(turns):
+        await asyncio.sleep(0)
+    _, submitted, _ = await asyncio.gather(first, client.submit(b"b"), client.apply(b"c"))
+    assert await submitted == b"did b"
+    assert cluster.recorder.commands == [b"a", b"b", b"c"]
+
+
+async def test_the_commands_before_a_refused_one_get_their_answers(cluster, client):
+    *answers, refused, later = await asyncio.gather(
+        *map(client.apply, (b"a", b"b", b"bad", b"c")), return_exceptions=True
+    )
+    assert answers == [b"did a", b"did b"]
+    assert type(refused) is type(later) is SessionRefusedError
+    assert cluster.recorder.commands == [b"a", b"b"]
+
+
+async def test_closing_ends_the_calls_in_flight_and_those_that_wait(client):
+    calls = asyncio.gather(*map(client.apply, COMMANDS * 6), return_exceptions=True)
+    for _ in range(3):
+        await asyncio.sleep(0)
+    await client.close()
+    assert set(map(type, await calls)) == {StoppedError}
