@@ -19,7 +19,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from copy import deepcopy
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from hashlib import sha256
 from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origin, get_type_hints
 
@@ -194,7 +194,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 _MAX_DEPTH: Final = 64
 _LONG_NUMBER: Final = re.compile(rb"[0-9]{%d}" % _MAX_DEPTH)
 _TEXT: Final = re.compile(rb'"(?:[^"\\]++|\\.?)*+"?', re.DOTALL)
-_NOT_DIGITS_OR_OPENING: Final = bytes(set(range(256)) - set(b"0123456789[{"))
+_DIGITS_AND_OPENING: Final = b"0123456789[{"
 _NOT_BRACKETS: Final = bytes(set(range(256)) - set(b"[]{}"))
 _NAME_AND_ARGUMENTS: Final = msgspec.json.Decoder(tuple[str, msgspec.Raw])
 
@@ -287,6 +287,7 @@ class MachineCodec(Generic[C, R]):
         earlier_commands, earlier_states = migrations_of(machine)
         #: The present form first.  A machine that has its own ``restore`` has no form of its state.
         self.commands = [Form(command), *earlier_commands]
+        self._read_bounded = partial(read, self.commands) if earlier_commands else self.commands[0].read
         self.states = [Form(machine), *earlier_states] if machine.restore is Machine.restore else []
         require_reachable(self.name, self.commands)
         require_reachable(self.name, self.states)
@@ -321,17 +322,18 @@ class MachineCodec(Generic[C, R]):
 
     def read_command(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a command."""
-        may_exceed_bounds = len(data.translate(None, _NOT_DIGITS_OR_OPENING)) >= _MAX_DEPTH
+        may_exceed_bounds = len(data) - len(data.translate(None, _DIGITS_AND_OPENING)) >= _MAX_DEPTH
         if may_exceed_bounds:
             _require_bounded(data)
-        return read(self.commands, data)
+        return self._read_bounded(data)
 
     def whole_command(self, data: bytes) -> C:
         """The command in ``data``; raises ValueError, with class and field, unless the classes read all of it."""
         try:
             reading = self.read_command(data)
             if not reading.unknown:
-                return cast("C", reading.form.convert(reading.value))
+                command: C = reading.form.convert(reading.value)
+                return command
         except Exception as error:  # __post_init__ and migrations may raise anything
             raise ValueError(f"{class_named_by(self.commands[0].description, data)}: {error}") from error
         raise ValueError(f"unknown field {reading.unknown[0]}")
@@ -386,7 +388,7 @@ class MachineCodec(Generic[C, R]):
     def _unchecked_command_in(self, entry: Entry) -> C:
         try:
             _require_bounded(entry.data)  # always: in every version, no __post_init__ sees unbalanced brackets
-            reading = read(self.commands, entry.data)
+            reading = self._read_bounded(entry.data)
         except ValueError as error:
             self.on_misfit(entry, f"is rejected as malformed: {error}")
             raise RejectedError(_MALFORMED_TEXT) from error

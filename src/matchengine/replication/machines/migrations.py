@@ -42,6 +42,14 @@ class Form:
         #: The type that wrote a backup, if reading it in this form converts values.
         self.converts_from: Description | None = None
 
+    def read(self, data: bytes) -> Reading:
+        """Raises ValueError unless this form accepts ``data``."""
+        try:
+            value = self.decoder.decode(data)
+        except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
+            raise ValueError(str(error)) from None
+        return Reading(self, value, self.unknown_fields(data, value))
+
     def unknown_fields(self, data: bytes, value: object) -> Sequence[UnknownField]:
         """The fields that were skipped when ``data`` was decoded to ``value``."""
         try:
@@ -72,17 +80,7 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
 
     Raises ValueError with the reason of the first form if none does.
     """
-    if len(forms) == 1:
-        return _read_in(forms[0], data)
-    return first_complete(forms, lambda form: _read_in(form, data))
-
-
-def _read_in(form: Form, data: bytes) -> Reading:
-    try:
-        value = form.decoder.decode(data)
-    except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
-        raise ValueError(str(error)) from None
-    return Reading(form, value, form.unknown_fields(data, value))
+    return first_complete(forms, lambda form: form.read(data))
 
 
 def first_complete(forms: Sequence[Form], read_in: Callable[[Form], Reading]) -> Reading:

@@ -17,7 +17,7 @@ from struct import Struct
 from typing import Final
 
 from matchengine.replication.sessions.envelopes import SessionCommand
-from matchengine.replication.sessions.request_table import table_of
+from matchengine.replication.sessions.request_table import TABLED, table_of
 
 #: No command that can be executed acknowledges this many answers.
 TIMED: Final = 1 << 62
@@ -32,6 +32,8 @@ def with_deadline(command: SessionCommand, deadline_ns: int) -> SessionCommand:
 
 def earliest_deadline(command: SessionCommand) -> int | None:
     """The deadline of a command, or the earliest one of its requests; None if it has none."""
+    if command.acknowledged < TABLED:  # the lowest flag
+        return None
     table = table_of(command)
     return _deadline_of(command) if table is None else min(table.deadlines)
 
