@@ -107,7 +107,7 @@ async def measure(
 async def _ours(backend: ClusterEngine, plan: Plan) -> dict[str, Result]:
     if not can_run(backend):
         return dict.fromkeys(_LOADS, NEEDS_GO)
-    async with _nodes("store_node", backend) as (addresses, _), StoreClient(addresses, timeout_s=30) as client:
+    async with three_nodes("store_node", backend) as (addresses, _), StoreClient(addresses, timeout_s=30) as client:
 
         async def get(key: str) -> str:
             return (await client.get(key)).value
@@ -116,7 +116,7 @@ async def _ours(backend: ClusterEngine, plan: Plan) -> dict[str, Result]:
 
 
 async def _syncobj(setting: str, plan: Plan) -> dict[str, Figures]:
-    async with _nodes("syncobj_node", setting, str(plan.seconds)) as (_, leader):
+    async with three_nodes("syncobj_node", setting, str(plan.seconds)) as (_, leader):
         return json.loads(await asyncio.to_thread(leader.stdout.readline))
 
 
@@ -132,7 +132,7 @@ async def _etcd(plan: Plan) -> dict[str, Result]:
 
 
 @asynccontextmanager
-async def _nodes(module: str, *arguments: str) -> AsyncIterator[tuple[list[str], Popen]]:
+async def three_nodes(module: str, *arguments: str) -> AsyncIterator[tuple[list[str], Popen]]:
     """The addresses of three new processes of a module, and the first process."""
     addresses = free_addresses(3)
     async with AsyncExitStack() as stack:
