@@ -34,7 +34,6 @@ LOCKS = ("lock/a", "lock/b")
 OWNED = "owned/"
 #: All leases are short enough to expire at the end of a run.
 TTLS_MS = (100, 1000, 3000, 3000)
-MAX_STEPS = 200_000
 
 
 def decoded(data: bytes) -> Command:
@@ -70,6 +69,7 @@ class LinearizableKeys(Checker):
     """What clients are told about each key, and when, has an order in which a register explains it."""
 
     name = "linearizable keys"
+    max_steps = 200_000
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
@@ -100,7 +100,7 @@ class LinearizableKeys(Checker):
 
     def settled(self, _process):
         history, self._operations = self._operations.values(), {}
-        report = check_parts(lambda _key: Register(), history, lambda each: each.call.key, max_steps=MAX_STEPS)
+        report = check_parts(lambda _key: Register(), history, lambda each: each.call.key, max_steps=self.max_steps)
         for key, judgement in report.parts.items():
             self.context.count(f"histories: {judgement.verdict}")
             if judgement.verdict is Verdict.NOT_LINEARIZABLE:

@@ -1,0 +1,66 @@
+"""Bugs in calls that travel together, which only clients with many callers reach."""
+
+from planting import F, Planted, around, edited, like
+
+from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.gathered_commands import GatheredCommands
+from matchengine.replication.client.gathered_queries import GatheredQueries, _Query
+from matchengine.replication.client.gathering import Gathering
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS
+from matchengine.replication.ingress.grouped_commands import GroupLimits
+from matchengine.replication.raft.settings import FAST
+from matchengine.replication.server.applied_commands import _answers_that_join
+from matchengine.replication.sessions import SessionLimits
+from matchengine.testing.simulator.timeline import MS
+
+FAILOVERS = (F.SUCCESSION, F.TRANSFER, F.KILL)
+#: The disks are slow, so that a change of the leader mostly meets a batch in flight.  The entries are small, so that
+#: a part of a batch can be committed without the rest.
+failing_over = like(
+    library_levels=(GROUPED_COMMANDS,), client_count=1, sleeps=False, burst=1, timing=FAST, learners=0, grows=False,
+    fault_gap_us=400 * MS, think_us=150 * MS, disk_latency=(10 * MS, 60 * MS), session_limits=SessionLimits(),
+    group_limits=GroupLimits(large_bytes=200, entry_bytes=400),
+)  # fmt: skip
+
+
+def repeat_second_half(original, driver):
+    """The later commands of the batches that have lost their stream get second sequences too."""
+    has_batches = getattr(driver._stream, "_takes_further", False)
+    unanswered = [*driver.commands._queue][: driver.commands.in_flight] if has_batches else []
+    for numbered in unanswered[(len(unanswered) + 1) // 2 :]:
+        driver.commands.add(numbered.command, numbered.ticket)
+    return original(driver)
+
+
+def join_equal_query(original, gathering, caller):
+    """A query takes the answer of an equal one, whose request has already left."""
+    sent = (each for callers in gathering._in_flight.values() for each in callers if isinstance(each, _Query))
+    equal = next((each for each in sent if each.data == caller.data and not each.future.done()), None)
+    if equal is None:
+        original(gathering, caller)
+    else:
+        caller.future = equal.future
+
+
+def bug(name, caught_by, plant, saying=""):
+    return Planted(name, "", caught_by, plant, FAILOVERS, steps=5000, habits=failing_over, saying=saying)
+
+
+PARTLY_REPEATED = bug("a batch is partly repeated after a failover", "exactly once",
+                      around(SessionDriver, "_turn", repeat_second_half))  # fmt: skip
+LATE_READ = bug("a read joins a request that was sent before it began", "linearizable reads",
+                around(Gathering, "add", join_equal_query), "was known")  # fmt: skip
+
+GATHERING = (
+    PARTLY_REPEATED,
+    LATE_READ,
+    bug("the newest caller is sent first", "own calls",
+        edited(Gathering.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
+    bug("a command that was given up in the queue is sent", "own calls",
+        edited(GatheredCommands._send, {" if not caller.future.done()": ""}), "not sent"),
+    bug("answers from two entries share a position", "acknowledged commands kept",
+        edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
+    bug("the answers to a part of a request go to its last queries", "linearizable reads",
+        edited(GatheredQueries._send, {"zip(queries,": "zip(queries[-len(response.answers) :],"}),
+        "rightly|another query"),
+)  # fmt: skip
