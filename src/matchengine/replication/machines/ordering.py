@@ -26,11 +26,18 @@ _NO_ORDER: Final = (TypeError, ArithmeticError)
 def result_json(value: object) -> bytes:
     """JSON in which dicts keep their order, and sets are sorted."""
     data = msgspec.json.encode(value)  # first, because it raises for a value that contains itself
-    if type(value) in _SCALARS:
+    if _is_flat(value):
         return data
     # msgspec writes an OrderedDict in the order of insertion, which ignores ``move_to_end``.
     needs_arranging = any(_instances(value, (*_SETS, OrderedDict)))
     return msgspec.json.encode(_arranged(value)) if needs_arranging else data
+
+
+def _is_flat(value: object) -> bool:
+    """Whether it is a scalar, or a struct of scalars.  To search such a result takes longer than a small query."""
+    if isinstance(value, msgspec.Struct):
+        return _SCALARS.issuperset([type(getattr(value, name, None)) for name in value.__struct_fields__])
+    return type(value) in _SCALARS
 
 
 def sorted_json(value: object) -> bytes:
