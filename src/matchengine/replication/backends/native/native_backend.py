@@ -41,8 +41,8 @@ from matchengine.v1.cluster_pb2_grpc import add_QuiescenceServicer_to_server
 
 logger = logging.getLogger(__name__)
 
-#: How long a follower pauses between two steps of a long command, about as long as a step: its leader may run on the
-#: same machine, and clients wait for the leader.
+#: The longest pause of a follower between two steps of a long command: its leader may run on the same machine,
+#: and clients wait for the leader.
 _PAUSE_S: Final = 0.002
 #: With this many committed entries to apply, a follower does not pause: under constant load it would fall behind.
 _PAUSE_BACKLOG: Final = 64
@@ -214,6 +214,7 @@ class NativeBackend:
 
     def _pump(self) -> None:
         self._pause = None
+        began_s = self._loop.time()
         try:
             has_more = self.replica.pump()
         except Exception as error:  # noqa: BLE001 - the work may be done in part, so the node has to stop
@@ -222,7 +223,9 @@ class NativeBackend:
         # Until here, the replica's own calls of _wake have no effect: has_more covers them.
         self._pump_due = has_more
         if has_more and self._gives_way:
-            self._pause = self._loop.call_later(_PAUSE_S, self._pump)
+            # A longer pause than the step would let a follower fall behind a leader that executes many short steps.
+            pause_s = min(self._loop.time() - began_s, _PAUSE_S)
+            self._pause = self._loop.call_later(pause_s, self._pump)
         elif has_more:
             self._loop.call_soon(self._pump)
 
