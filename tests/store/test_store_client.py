@@ -135,7 +135,8 @@ async def test_a_caller_that_is_cancelled_at_any_step_leaves_the_queue(store, ma
                 await asyncio.sleep(0)
             while waiter.cancel():  # noqa: ASYNC110 - also during its cleanup
                 await asyncio.sleep(0)
-        await store.put("after", "the releases")
+            # Wait for the release.  The next caller would otherwise queue behind it, and give up with nothing sent.
+            await store.delete("absent")
         assert machine.revision > held.token + 10
         assert machine.queues == {"job": [held.token]}
 
