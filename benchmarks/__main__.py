@@ -34,6 +34,7 @@ from benchmarks import (
     readers,
     recovery,
     single_orders,
+    snapshot_waits,
     stores,
     word_tracker,
 )
@@ -74,6 +75,7 @@ GROUPS = {
         "callers": callers.of_one_client,
         "keys": stores.many_keys,
         "snapshots": stores.snapshots,
+        "pauses": snapshot_waits.longest_waits,
         "nonvoters": readers.nonvoters,
         "growth": journal.growth,
     },
@@ -88,7 +90,7 @@ _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
 #: These parts bring candles, orders or commands of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers")
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses")
 
 
 def _parser() -> argparse.ArgumentParser:
