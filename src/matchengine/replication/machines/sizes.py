@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from itertools import islice
-from random import Random
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -24,6 +23,7 @@ _SAMPLED_VALUES: Final = 128
 _SAMPLED_ITEMS: Final = 16
 #: An estimate ends at this depth, because a state may contain itself.
 _SAMPLED_DEPTH: Final = 12
+_GOLDEN_RATIO: Final = 1.618033988749895
 _TEXTS: Final = (str, bytes, bytearray, memoryview, msgspec.Raw)
 _NUMBERS: Final = frozenset({bool, int, float})
 _COLLECTIONS: Final = (*CONTAINERS, deque)
@@ -71,12 +71,15 @@ def estimate_values(machine: object) -> float:
 
 
 def _thinned(samples: _Samples) -> _Samples:
+    if len(samples) <= 2 * _SAMPLED_VALUES:
+        return samples
     # A value that stands for few others is kept, because it may be the only way to a large collection.
     by_weight = sorted(samples, key=lambda sample: sample[1])
     rare = by_weight[:_SAMPLED_VALUES]
     common = by_weight[_SAMPLED_VALUES:]
-    # At random, because a fixed stride could miss the same field of every record.
-    kept = Random(0).sample(common, min(len(common), _SAMPLED_VALUES))
+    # These steps spread evenly and have no period.  A fixed stride could miss the same field of every record.
+    fractions = (step * _GOLDEN_RATIO % 1 for step in range(_SAMPLED_VALUES))
+    kept = [common[int(fraction * len(common))] for fraction in fractions]
     return rare + [(value, weight * len(common) / len(kept)) for value, weight in kept]
 
 
