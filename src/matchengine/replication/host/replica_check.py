@@ -26,7 +26,9 @@ from matchengine.replication.host.measurements import Measurements, keep_recent
 from matchengine.replication.host.outvoting import Checksums, Point, Verdict, differences, outvoted
 from matchengine.replication.host.peer_calls import LocalMember
 from matchengine.replication.host.program_digest import program_digest
+from matchengine.replication.host.snapshot_pause import expected_pause_s
 from matchengine.replication.raft.types import Index, ServerId
+from matchengine.replication.replica.snapshot_policy import LONG_PAUSE_S
 from matchengine.replication.sessions import SessionMachine
 from matchengine.v1.cluster_pb2 import Checksum
 
@@ -140,7 +142,9 @@ class ReplicaCheck:
     async def _hash_if_small(self) -> None:
         group, machine = self._group, self._group.machine
         size = max(self._measurements.largest_snapshot_bytes, bytes_to_copy(machine))
-        if size <= _MAX_STATE_BYTES and len((await group.status()).configuration.servers) > 1:
+        # The state may have grown a lot since the last snapshot, and all nodes would pause for it at the same time.
+        is_small = size <= _MAX_STATE_BYTES and expected_pause_s(machine, self._measurements) < LONG_PAUSE_S
+        if is_small and len((await group.status()).configuration.servers) > 1:
             self.note_state_hash(*await group.examine_copy(lambda: begin_state_hash(machine)))
 
 
