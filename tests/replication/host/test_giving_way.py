@@ -1,5 +1,6 @@
 """When a node serves its replica: at once, after a pause between two steps of a long command, or with more events."""
 
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -12,7 +13,9 @@ from matchengine.replication.raft.types import Role
 class Loop:
     """Takes calls, and makes them when told."""
 
-    def __init__(self):
+    def __init__(self, step_s):
+        self.time = count(step=step_s).__next__
+        self.delay_s = None
         self.soon = []
         self.later = []
 
@@ -20,13 +23,14 @@ class Loop:
         self.soon.append(action)
 
     def call_later(self, delay_s, action):
+        self.delay_s = delay_s
         self.later.append(action)
         return SimpleNamespace(cancel=lambda: self.later.remove(action))
 
 
-def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
+def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True, step_s=0.002):
     engine = NativeBackend(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
-    engine._loop = Loop()
+    engine._loop = Loop(step_s)
     log = SimpleNamespace(commit=100 + backlog, last_index=100 + backlog)
     engine.replica = SimpleNamespace(
         soft_state=SimpleNamespace(role=role),
@@ -53,6 +57,11 @@ def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True):
 def test_who_pauses_before_the_next_step(given, pauses):
     loop = engine_of(**given)._loop
     assert (len(loop.soon), len(loop.later)) == ((0, 1) if pauses else (1, 0))
+
+
+@pytest.mark.parametrize(("step_s", "pause_s"), [(0.0005, 0.0005), (0.05, 0.002)])
+def test_a_pause_is_short_and_no_longer_than_the_step(step_s, pause_s):
+    assert engine_of(step_s=step_s)._loop.delay_s == pause_s
 
 
 def test_an_event_does_not_wait_for_the_pause():

@@ -195,6 +195,15 @@ async def test_one_wrong_response_is_found_minutes_later_in_a_state_that_is_not_
     assert "node c and the voters a, b gave different answers" in await last_words(cluster.nodes["c"])
 
 
+async def test_a_state_that_has_grown_large_before_its_first_snapshot_is_not_hashed(found, monkeypatch):
+    monkeypatch.setattr(replica_check, "expected_pause_s", lambda *_: 10.0)
+    cluster = await found(Till, Till, Till)
+    await send(cluster, "keep")
+    check = cluster.nodes["c"]._raft.group.replica_check
+    await check._hash_if_small()
+    assert check.checksums["state"].at == 0
+
+
 async def test_a_large_state_is_compared_when_an_operator_has_asked_for_its_hash(found, monkeypatch):
     monkeypatch.setattr(replica_check, "_MAX_STATE_BYTES", 1000)
     cluster = await found(Till, Till, Skewed)
