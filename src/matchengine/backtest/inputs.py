@@ -45,6 +45,7 @@ class Inputs(msgspec.Struct, frozen=True):
     every_s: float
     venue_file: str | None
     markets: list[MarketInputs]
+    quick: bool = False
 
 
 def inputs_of(results: Results, market: Market, command: Sequence[str], seed: int, every_ms: int) -> Inputs:
@@ -58,6 +59,7 @@ def inputs_of(results: Results, market: Market, command: Sequence[str], seed: in
         every_s=every_ms / 1000,
         venue_file=str(market.source) if isinstance(market.source, Path) else None,
         markets=[_of_market(results, market, history, flows[history.market.symbol]) for history in played],
+        quick=market.is_quick,
     )
 
 

@@ -53,6 +53,8 @@ class Market(NamedTuple):
     funding_times_ms: dict[str, list[int]]
     #: Binance's symbols of the markets whose rules are estimated or borrowed.
     estimated: frozenset[str] = frozenset()
+    #: Whether all market streams are thinned, and not only those of candles.
+    is_quick: bool = False
 
     @property
     def candle_ms(self) -> int:

@@ -15,15 +15,14 @@ from matchengine.backtest.children import Children
 from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE
 from matchengine.backtest.market import Market
 from matchengine.backtest.stepped_venue import SteppedVenue
+from matchengine.backtest.stream_schedule import StreamSchedule
 from matchengine.embedded.advances import PROGRESS_S
 from matchengine.errors import InputError
 from matchengine.flows.file_dates import date_text
 
-_SECOND_MS: Final = 1000
 _MINUTE_MS: Final = 60_000
 #: A long sleep passes in parts, between which progress is shown and Ctrl-C is noticed.
 _MAX_ADVANCE_MS: Final = 240 * _MINUTE_MS
-_MOVES_IN_CANDLE: Final = 60
 _SEVERAL_PROCESSES: Final = (
     "it trades or waits in several processes, and the market's clock can follow only one. "
     "Start the program that trades directly, and let it work in one process."
@@ -42,7 +41,7 @@ class Player:
     ) -> None:
         self._venue = venue
         self._market = market
-        self._candle_ms = market.candle_ms
+        self._schedule = StreamSchedule(venue.candle_flows(), market.candle_ms, is_quick=market.is_quick)
         self._on_progress = on_progress
         self._links: set[asyncio.Task[object]] = set()
         self._children = Children()
@@ -137,7 +136,7 @@ class Player:
             raise InputError(_SEVERAL_PROCESSES)
         self._trading_process = process
         streams = await self._step(goal_ms)
-        return self.now_ms, min(map(self._next_event_ms, streams), default=0)
+        return self.now_ms, self._schedule.next_event_ms(streams, self.now_ms)
 
     async def _step(self, goal_ms: int) -> set[str]:
         """Returns the streams that the bot follows."""
@@ -146,17 +145,6 @@ class Player:
         # The bot still waits for the response, so this line cannot land in the middle of one of the bot's.
         self._show_progress()
         return streams
-
-    def _next_event_ms(self, stream: str) -> int:
-        """Candles and an account's events come once a minute, and other streams tell each move of the price."""
-        candle_ms = self._candle_ms
-        if stream.endswith("_1s"):
-            pace_ms = _SECOND_MS
-        elif "kline_" in stream.lower() or stream.endswith("@userData"):
-            pace_ms = min(candle_ms, _MINUTE_MS)
-        else:
-            pace_ms = max(candle_ms // _MOVES_IN_CANDLE, _SECOND_MS)
-        return (self.now_ms // pace_ms + 1) * pace_ms
 
     def _show_progress(self) -> None:
         now_s = time.monotonic()

@@ -230,6 +230,8 @@ def inputs(given: Inputs) -> dict[str, str]:
     if given.venue_file:
         rows["Venue file"] = given.venue_file
     rows |= {f"{each.symbol} {each.product}": "; ".join(_about_market(each, given.seed)) for each in given.markets}
+    if given.quick:
+        rows["Streams"] = "thinned by --quick, so the bot missed small moves; confirm the result without it"
     rows["Seed"] = str(given.seed)
     rows["Fill rule"] = "; ".join(dict.fromkeys(_FILL_RULES[each.fills] for each in given.markets))
     return rows

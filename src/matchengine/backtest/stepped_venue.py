@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import socket
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from typing import Any, Final, TypeVar
 
@@ -13,7 +13,7 @@ from aiohttp import web
 from matchengine.backtest.messages import MAX_REQUEST_BYTES, Messages
 from matchengine.backtest.unused_markets import UnusedMarkets
 from matchengine.embedded.request_log import SentRequest
-from matchengine.flows.candle_flow import CANDLES_ENDED, PlayedCandles
+from matchengine.flows.candle_flow import CANDLES_ENDED, FollowedCandles, PlayedCandles
 from matchengine.flows.events import VenueEvent
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.testing.venue import Venue
@@ -45,6 +45,10 @@ class SteppedVenue(Venue):
     def tell_requests(self, on_request: Callable[[SentRequest], None]) -> None:
         """Call a function in the venue's thread with each request of the bot."""
         self._venue.tell_requests(on_request)
+
+    def candle_flows(self) -> Sequence[FollowedCandles]:
+        """The flows that follow files.  Their methods are for the venue's thread."""
+        return self._venue.candle_flows()
 
     def played_candles(self) -> dict[str, PlayedCandles]:
         """What each market that follows files has played, by its symbol."""

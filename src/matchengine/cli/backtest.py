@@ -51,6 +51,7 @@ def backtest(
     account: str = "",
     timeout: Annotated[int, whole(1, 86_400)] = 60,
     every: str = "",
+    quick: Annotated[bool, Parameter(negative="")] = False,
     allow: Annotated[tuple[str, ...], Parameter(negative="")] = (),
     output: Path = Path("backtest"),
     json: Json = False,
@@ -103,6 +104,9 @@ def backtest(
         Real seconds for which the bot may work without waiting.
     every
         For a script that cron starts: start the command again after each such period, such as `1d` or `15m`.
+    quick
+        Thin all market streams as those of candles are: they skip small moves of the price. A bot that follows tickers,
+        books or trades finishes sooner, but may decide differently.
     allow
         Another host that the bot may reach, such as `api.openai.com`, but none of Binance. Repeat the option for each
         host. The report then has a doubt, because that host may know later prices.
@@ -138,6 +142,7 @@ def backtest(
             fills=fills,
             on_warning=complain,
         )
+    market = market._replace(is_quick=quick)
     if until:
         market = _ending_at(market, until)
     account = account_in(market.file, account)

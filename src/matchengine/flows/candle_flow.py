@@ -12,6 +12,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
+from itertools import groupby
 from operator import attrgetter
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -121,6 +122,18 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         candle, offset_ms = self._present()
         price = candle.close if offset_ms >= self._length_ms else self._path.price_at(max(self._passed - 1, 0))
         return PlayedCandles(file, self.dates.shift_ms or 0, Decimal(self._instrument.tick_size), self._lot, price)
+
+    def prices_at(self, times_ms: Iterable[int]) -> list[int]:
+        """The path's prices in ticks at these times of the venue, which may lie ahead.  Only after the first turn."""
+        file_times_ms = (each - (self.dates.shift_ms or 0) for each in times_ms)
+        prices = []
+        for at, in_candle in groupby(file_times_ms, self._candle_at):
+            path = self._paths.price_path(at)
+            volume = self._volume_path(at)
+            for file_ms in in_candle:
+                moment = max(0, bisect_right(self._offsets_ms, file_ms - path.candle.time_ms) - 1)
+                prices.append(path.price_at(volume.traded_moment(moment)))
+        return prices
 
     def rest(self) -> None:
         """While nobody looks at the market, take only the turns of a past, and lay no book."""
@@ -252,21 +265,28 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if not self._has_resumed:
             self._resume(shift_ms)
         file_ms = now_ms - shift_ms
-        at = max(0, bisect_right(self._candles, file_ms, key=_TIME) - 1)
+        at = self._candle_at(file_ms)
         candle = self._candles[at]
         if not self._has_book or candle is not self._path.candle:
             self._at = at
             pivot = self._paths.pivot(at) if self._flow.spread_ticks == 1 else 0
             self._model = MarketModel(self._flow.fills == "through", pivot)
             self._path = self._paths.price_path(at)
-            # Unless there is a crash, not the smallest order at the low itself, from which the low could be computed.
-            self._volume = self._paths.volume_path(at, self._rules.min_lots(min(candle.low, candle.open // 2 + 1)))
+            self._volume = self._volume_path(at)
         offset_ms = file_ms - candle.time_ms
         if self._is_in_past and self._length_ms - offset_ms < min(_START_MS, self._length_ms // 2):
             offset_ms = max(offset_ms, self._offsets_ms[-1])
         if 0 <= offset_ms < self._length_ms and candle.time_ms != self._candle_ms:
             self._candle_ms, self._passed, self._lots = candle.time_ms, 0, 0
         return candle, offset_ms
+
+    def _candle_at(self, file_ms: int) -> int:
+        return max(0, bisect_right(self._candles, file_ms, key=_TIME) - 1)
+
+    def _volume_path(self, at: int) -> VolumePath:
+        candle = self._candles[at]
+        # Unless there is a crash, not the smallest order at the low itself, from which the low could be computed.
+        return self._paths.volume_path(at, self._rules.min_lots(min(candle.low, candle.open // 2 + 1)))
 
     def _present_mark_path(self, offset_ms: int) -> MarkPath | None:
         if not 0 <= offset_ms < self._length_ms:
