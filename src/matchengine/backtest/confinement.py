@@ -5,9 +5,11 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Executor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final, NamedTuple
+
+import psutil
 
 from matchengine.bot_start.fence import fenced_thread
 from matchengine.bot_start.fence_rules import FenceRules
@@ -26,6 +28,8 @@ class Connections(NamedTuple):
     blocked: Sequence[str] = ()
     passed: Sequence[str] = ()
     allowed_hosts: Sequence[str] = ()
+    #: The TCP ports at which the bot still waits for connections.
+    listening: Sequence[int] = ()
 
 
 class Confinement:
@@ -43,6 +47,7 @@ class Confinement:
         self._bot = bot
         self._rules = FenceRules(bot, own_ports)
         self._fenced: Executor | None = None
+        self._process: subprocess.Popen[bytes] | None = None
         try:
             self._fenced = stack.enter_context(fenced_thread(self._rules.may_pass, guarded_python(command)))
         except OSError as error:
@@ -57,9 +62,10 @@ class Confinement:
         environment = {**self._bot.environment, **variables}
         start = partial(system.start_process, self._command, environment, stdin=subprocess.DEVNULL, output=_STDERR)
         try:
-            return self._fenced.submit(start).result() if self._fenced else start()
+            self._process = self._fenced.submit(start).result() if self._fenced else start()
         except OSError as error:
             raise ClusterError(f"{self._command[0]} cannot be started: {error.strerror}") from error
+        return self._process
 
     def blocked(self) -> list[str]:
         """What the guard and the fence have refused so far."""
@@ -72,4 +78,17 @@ class Confinement:
             blocked=[*dict.fromkeys([*self.blocked(), *also_blocked])],
             passed=[*self._rules.passed],
             allowed_hosts=self._bot.settings.allowed_hosts,
+            listening=self._listening_ports(),
         )
+
+    def _listening_ports(self) -> list[int]:
+        if self._process is None or self._process.returncode is not None:
+            return []
+        ports: set[int] = set()
+        with suppress(psutil.Error, OSError):
+            bot = psutil.Process(self._process.pid)
+            for process in (bot, *bot.children(recursive=True)):
+                with suppress(psutil.Error, OSError):
+                    sockets = process.net_connections("tcp")
+                    ports.update(each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN)
+        return sorted(ports)
