@@ -17,6 +17,7 @@ import msgspec
 
 from matchengine.backtest.account_history import Change, Close, read_account, read_markets
 from matchengine.backtest.confinement import Connections
+from matchengine.backtest.exits import Exit, read_exits
 from matchengine.backtest.figures import Figures, Part, Point, by_market, by_month, figures_of
 from matchengine.backtest.inside.link import Death
 from matchengine.backtest.messages import Message
@@ -85,6 +86,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     #: The open trades without dust.
     positions: list[Trade]
     open_orders: list[OpenOrder | ConditionalOrder]
+    exits: list[Exit]
     figures: Figures
     by_market: list[Part]
     by_month: list[Part]
@@ -155,6 +157,7 @@ def collect(
             open_trades=open_trades,
             positions=[trade for trade in open_trades if not valuation.is_dust(trade.asset, trade.quantity)],
             open_orders=[*venue.open_orders(account), *venue.conditional_orders(account)],
+            exits=read_exits(reader),
             figures=figures_of(closed_trades, midnights if has_days else [], time_in_market),
             by_market=by_market(prices, closed_trades + open_trades),
             by_month=by_month(equity[0], midnights, equity[-1], closed_trades),
