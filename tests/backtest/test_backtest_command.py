@@ -148,6 +148,32 @@ def test_streams_follow_the_markets_seconds_and_neither_real_time_nor_requests()
         assert dict(trades)[second] in dict(books)[second].split("/")
 
 
+@pytest.mark.parametrize(
+    ("address", "option"),
+    [
+        ("fstream.binance.com/market/ws/btcusdt@kline_1m", "--futures"),
+        ("stream.binance.com/ws/btcusdt@ticker", "--quick"),
+    ],
+)
+def test_a_thinned_stream_shows_a_dip_and_little_of_a_calm_minute(address, option):
+    require_packages("websocket")
+    lows = [59_999, 59_999, 59_999, 57_000, 59_999]
+    rows = [f"{FIRST_S + 60 * minute},60000,60001,{low},60000,10\n" for minute, low in enumerate(lows)]
+    Path(CANDLES).write_text("".join(rows))
+    text = f"""
+import websocket
+stream = websocket.create_connection("wss://{address}")
+while True:
+    event = json.loads(stream.recv())
+    print("update", int(time.time()) - {FIRST_S}, event.get("k", event)["c"])
+"""
+    run = run_text(text, options=(CANDLES, "--past=1m", option))
+    prices = {int(second): float(price) for second, price in re.findall(r"(?m)^update (\S+) (\S+)", run.stderr)}
+    assert [second for second in prices if 120 <= second < 180] == [120, 135, 150, 165]
+    assert min(prices.values()) < 58_000
+    assert json.loads(run.stdout)["inputs"]["quick"] == (option == "--quick")
+
+
 def test_a_futures_bot_pays_funding_and_is_liquidated():
     write_candles(MINUTES, "BTCUSDT-mark.csv")
     Path("BTCUSDT-fundingRate.csv").write_text(f"time,funding_rate\n{START_S + 3600},0.0003\n")
