@@ -7,8 +7,9 @@ which gives the same equity as realized plus unrealized profit.
 
 from __future__ import annotations
 
+import heapq
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final, Literal, NamedTuple, TypeAlias
@@ -19,6 +20,7 @@ from matchengine.gateways.web.server.numbers import ZERO
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
+from matchengine.venue.typed_records import ReportType
 
 Cause: TypeAlias = Literal["funding", "liquidation", "other"]
 
@@ -95,7 +97,7 @@ def read_account(
 ) -> tuple[dict[str, Decimal], list[Change]]:
     """The deposits by asset, and all other changes, oldest first."""
     funds = defaultdict[str, Decimal](Decimal)
-    changes = [*_contract_trades(markets, fills), *_wallet_events(reader)]
+    changes = [*contract_changes(markets, fills), *wallet_changes(_futures_reports(reader, markets))]
     for page in reader.pages(reader.past_movements, since=0, limit=MAX_PAGE_ROWS):
         for row in page.movements:
             if row.kind == pb.CHANGE_KIND_DEPOSIT:
@@ -105,7 +107,8 @@ def read_account(
     return dict(funds), sorted(changes, key=lambda each: each.time)
 
 
-def _contract_trades(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterator[Change]:
+def contract_changes(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterator[Change]:
+    """What the fills in contracts have exchanged, including their fees."""
     by_name = {market.name: market for market in markets}
     for fill in fills:
         if isinstance(fill, FuturesFill):
@@ -115,15 +118,53 @@ def _contract_trades(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterat
             yield Change(fill.time, market.quote, -bought * fill.price - fill.fee)
 
 
-def _wallet_events(reader: ExchangeReader) -> Iterator[Change]:
-    for page in reader.pages(reader.past_reports, events=True, since=0, limit=MAX_PAGE_ROWS):
-        for report in page.reports:
-            event = report.futures
-            if cause := _CAUSES_OF_EVENTS.get(event.event):
-                side = POSITION_SIDES.get(event.position_side, "")
-                yield Change(
-                    _time(report.exchange_time), event.asset, Decimal(event.amount), cause, report.symbol, side
-                )
+def _futures_reports(reader: ExchangeReader, markets: Sequence[Market]) -> Iterable[pb.Report]:
+    """The executions and events in the futures wallet, in the order in which they have happened."""
+
+    def read(**kind: bool) -> Iterator[pb.Report]:
+        for page in reader.pages(reader.past_reports, since=0, limit=MAX_PAGE_ROWS, **kind):
+            yield from (report for report in page.reports if report.HasField("futures"))
+
+    has_contracts = any(market.is_contract for market in markets)
+    executions = read(executions=True) if has_contracts else ()
+    return heapq.merge(executions, read(events=True), key=lambda report: report.sequence)
+
+
+def wallet_changes(reports: Iterable[pb.Report]) -> Iterator[Change]:
+    """The payments among the consecutive fills and events of a futures wallet.
+
+    The insurance fund's clearance names no contract.  But it directly follows the fills that have closed its positions.
+    """
+    closing: list[pb.Report] = []
+    for report in reports:
+        event = report.futures
+        if report.exec_type == ReportType.TRADE:
+            closing = [*(each for each in closing if _are_liquidated_together(each, report)), report]
+        elif cause := _CAUSES_OF_EVENTS.get(event.event):
+            payment = Change(_time(report.exchange_time), event.asset, Decimal(event.amount), cause)
+            if cause == "liquidation" and closing:
+                yield from _shares_of(payment, closing)
+            else:
+                yield _caused_by(report, payment)
+
+
+def _are_liquidated_together(earlier: pb.Report, later: pb.Report) -> bool:
+    are_cross = all(fill.futures.liquidation and not fill.futures.isolated for fill in (earlier, later))
+    return are_cross and earlier.index == later.index
+
+
+def _shares_of(payment: Change, fills: Sequence[pb.Report]) -> Iterator[Change]:
+    """Split a payment by the notionals of fills.  The shares add up exactly."""
+    notionals = [Decimal(fill.last_px) * Decimal(fill.last_qty) for fill in fills]
+    shares = [(payment.amount * each / sum(notionals)).quantize(payment.amount) for each in notionals]
+    shares[-1] += payment.amount - sum(shares)
+    for fill, share in zip(fills, shares, strict=True):
+        yield _caused_by(fill, payment._replace(amount=share))
+
+
+def _caused_by(report: pb.Report, payment: Change) -> Change:
+    side = POSITION_SIDES.get(report.futures.position_side, "")
+    return payment._replace(contract=report.symbol, position_side=side)
 
 
 def _time(time_ns: int) -> datetime:

@@ -7,7 +7,7 @@ Binance's eight decimals.  Only the curves for the charts leave out candles.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, time, timedelta
 from decimal import Decimal, localcontext
 from itertools import groupby
@@ -56,6 +56,20 @@ class Conduct(NamedTuple):
     message_count: int
     advice: list[str]
     advice_without_fills: list[str]
+
+
+class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """What the venue knows about a run.  ``changes`` and ``fills`` have the oldest first."""
+
+    began: datetime
+    ended: datetime
+    prices: dict[str, PriceHistory]
+    funds: dict[str, Decimal]
+    changes: list[Change]
+    fills: list[Fill]
+    open_orders: list[OpenOrder | ConditionalOrder] = []
+    exits: list[Exit] = []
+    refusals: list[Refusal] = []
 
 
 class Results(msgspec.Struct, frozen=True, kw_only=True):
@@ -123,11 +137,31 @@ def collect(
             for market in markets
         }
         funds, changes = read_account(reader, markets, fills)
-        valuation = Valuation(markets, funds)
+    record = RunRecord(
+        began=began,
+        ended=ended,
+        prices=prices,
+        funds=funds,
+        changes=changes,
+        fills=fills,
+        open_orders=[*venue.open_orders(account), *venue.conditional_orders(account)],
+        exits=read_exits(reader),
+        refusals=venue.refusals(),
+    )
+    return results_of(record, ending, conduct)
+
+
+def results_of(record: RunRecord, ending: str, conduct: Conduct) -> Results:
+    """All figures of a run.  This needs no venue."""
+    began = record.began
+    ended = record.ended
+    prices = record.prices
+    fills = record.fills
+    with localcontext(EXACT):
+        valuation = Valuation([history.market for history in prices.values()], record.funds)
         ledger = Ledger(valuation, began)
         curves = _Curves(valuation, began, ended)
-        closes = [history.closes(began, ended) for history in prices.values()]
-        for closed in _replay(valuation, ledger, [*closes, changes, fills]):
+        for closed in _replay(valuation, ledger, record):
             curves.add(closed)
         curves.add(ended)
         equity = curves.equity.points()
@@ -148,7 +182,7 @@ def collect(
             drawdown=curves.drawdown,
             fees=round(valuation.fees, DECIMALS),
             funding=round(valuation.gains["funding"], DECIMALS),
-            fundings=[change for change in changes if change.cause == "funding"],
+            fundings=[change for change in record.changes if change.cause == "funding"],
             liquidations=count_liquidations(fills),
             liquidation_fees=round(-valuation.gains["liquidation"], DECIMALS),
             fills=fills,
@@ -156,13 +190,13 @@ def collect(
             closed_trades=closed_trades,
             open_trades=open_trades,
             positions=[trade for trade in open_trades if not valuation.is_dust(trade.asset, trade.quantity)],
-            open_orders=[*venue.open_orders(account), *venue.conditional_orders(account)],
-            exits=read_exits(reader),
+            open_orders=record.open_orders,
+            exits=record.exits,
             figures=figures_of(closed_trades, midnights if has_days else [], time_in_market),
             by_market=by_market(prices, closed_trades + open_trades),
             by_month=by_month(equity[0], midnights, equity[-1], closed_trades),
             unvalued={asset: amount for asset, amount in valuation.holdings.items() if not valuation.rate(asset)},
-            refusals=venue.refusals(),
+            refusals=record.refusals,
             connections=conduct.connections,
             deaths=conduct.deaths,
             messages=conduct.messages,
@@ -171,13 +205,15 @@ def collect(
         )
 
 
-def _replay(
-    valuation: Valuation, ledger: Ledger, sources: Sequence[Iterable[Close | Change | Fill]]
-) -> Iterator[datetime]:
+def _replay(valuation: Valuation, ledger: Ledger, record: RunRecord) -> Iterator[datetime]:
     """Apply all events, and yield the time whenever candles have closed.
 
-    The sources of closes come first, because what happens at the very end of a candle belongs to the next one.
+    In one instant the closes come first, because what happens at the very end of a candle belongs to the next one.
     """
+    closes = [history.closes(record.began, record.ended) for history in record.prices.values()]
+    before_fills = (change for change in record.changes if change.cause != "liquidation")
+    after_fills = (change for change in record.changes if change.cause == "liquidation")
+    sources: list[Iterable[Close | Change | Fill]] = [*closes, before_fills, record.fills, after_fills]
     events = heapq.merge(*sources, key=lambda event: event.time)
     for (when, is_close), group in groupby(events, key=lambda event: (event.time, isinstance(event, Close))):
         for event in group:

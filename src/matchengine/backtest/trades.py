@@ -1,9 +1,9 @@
 """Turns an account's fills into closed trades and open ones.
 
 Rules of this file.  An order that reduces a position closes one trade, with the oldest entries first.  Every fee and
-every funding belongs to a trade, so the profits of all trades add up to the result.  A spot position is one of an
-asset, whichever market has bought it, so an order in ETHBTC may close BTC and open ETH.  All values are in the
-currency of the report.
+every funding belongs to a trade of the position that has caused it, so the profits of all trades add up to the result.
+A spot position is one of an asset, whichever market has bought it, so an order in ETHBTC may close BTC and open ETH.
+All values are in the currency of the report.
 """
 
 from __future__ import annotations
@@ -93,23 +93,26 @@ class Ledger:
         self._lots = defaultdict[_Holding, deque[_Lot]](deque)
         self._quantities = defaultdict[_Holding, Decimal](Decimal)
         #: By the holding and the order that closes it.
-        self._closed: dict[tuple[_Holding, object], _Parts] = {}
+        self._closed: dict[tuple[_Holding, int], _Parts] = {}
+        self._last_closed: dict[_Holding, _Parts] = {}
+        #: A funding comes before the fills of its instant, even if one of them has opened the position that pays it.
+        self._early_funding = defaultdict[_Holding, Decimal](Decimal)
         #: The value of each fill so far.
         self.turnover: list[Decimal] = []
         self._time_in_market = timedelta()
         for asset, amount in valuation.holdings.items():
             if amount and (market := valuation.link(asset)):
-                self._add(_Holding(asset), _Lot(market.name, began, True, amount, amount * valuation.rate(asset)), None)
+                self._add(_Holding(asset), _Lot(market.name, began, True, amount, amount * valuation.rate(asset)), 0)
         #: None while the account has no position.
         self._entered = began if self._has_position() else None
 
     # --- events ----------------------------------------------------------------------------
 
     def apply(self, event: Close | Change | Fill) -> None:
-        """Follow the event that the valuation has just followed."""
+        """Follow the event that the valuation has just followed.  A liquidation's cost comes after its fill."""
         if isinstance(event, Fill):
             self._add_fill(event)
-        elif isinstance(event, Change) and event.cause != "other":
+        elif isinstance(event, Change) and event.cause != "other" and event.contract:
             self._add_payment(event)
 
     def _add_fill(self, fill: Fill) -> None:
@@ -132,45 +135,36 @@ class Ledger:
             (_Holding(market.base, position_side), bought - base_fee, fill.price * rate),
             (_Holding(market.quote), -bought * fill.price - quote_fee, rate),
         )
-        # The fills of a liquidation belong together by their time.
-        order = fill.time if isinstance(fill, FuturesFill) and fill.is_liquidation else fill.order_id
         for holding, change, price in legs:
             if holding.asset != currency:
                 quantity = abs(change)
-                self._add(holding, _Lot(market.name, fill.time, change > 0, quantity, quantity * price, fees), order)
+                lot = _Lot(market.name, fill.time, change > 0, quantity, quantity * price, fees)
+                lot.funding = self._early_funding.pop(holding, ZERO)
+                self._add(holding, lot, fill.order_id)
                 fees = ZERO
         self._note_exposure(fill.time)
 
     def _add_payment(self, payment: Change) -> None:
         """Give a funding, or the cost of a liquidation, to the position that has caused it."""
         amount = payment.amount * self._valuation.rate(payment.asset)
-        lots = self._lots_that_pay(payment)
-        values = [lot.quantity * self._valuation.prices[lot.market] for lot in lots]
-        remaining = sum(values)
-        for lot, value in zip(lots, values, strict=True):
-            share = amount if lot is lots[-1] else round(amount * value / remaining, DECIMALS)
-            amount -= share
-            remaining -= value
-            if payment.cause == "funding":
+        holding = _Holding(payment.contract, payment.position_side)
+        if payment.cause == "liquidation":
+            self._last_closed[holding].exits[-1].fees -= amount
+        elif lots := self._lots.get(holding):
+            shares = [round(amount * lot.quantity / abs(self._quantities[holding]), DECIMALS) for lot in lots]
+            shares[-1] += amount - sum(shares)
+            for lot, share in zip(lots, shares, strict=True):
                 lot.funding += share
-            else:
-                lot.fees -= share
+        else:
+            self._early_funding[holding] += amount
 
-    def _lots_that_pay(self, payment: Change) -> list[_Lot]:
-        if own := self._lots.get(_Holding(payment.contract, payment.position_side)):
-            return [*own]
-        # A liquidation under cross margin is one of all contracts.
-        contracts = (lots for holding, lots in self._lots.items() if self._valuation.is_contract(holding.asset))
-        if all_lots := [lot for lots in contracts for lot in lots]:
-            return all_lots
-        return next(reversed(self._closed.values())).exits[-1:] if self._closed else []
-
-    def _add(self, holding: _Holding, lot: _Lot, order: object) -> None:
+    def _add(self, holding: _Holding, lot: _Lot, order_id: int) -> None:
         lots = self._lots[holding]
         self._quantities[holding] += lot.quantity if lot.is_buy else -lot.quantity
         while lot.quantity and lots and lots[0].is_buy != lot.is_buy:
             quantity = min(lot.quantity, lots[0].quantity)
-            parts = self._closed.setdefault((holding, order), _Parts(holding, [], []))
+            parts = self._closed.setdefault((holding, order_id), _Parts(holding, [], []))
+            self._last_closed[holding] = parts
             parts.entries.append(lots[0].split_off(quantity))
             parts.exits.append(lot.split_off(quantity))
             if not lots[0].quantity:
