@@ -147,11 +147,12 @@ class Day:
     def listen(self, opened_s, broken_s=0, name=USER_DATA, product=SPOT):
         self.traffic.streams.append(BotStream(name, opened_s, broken_s, product))
 
-    def record(self, end_s=100, exit_code=0):
+    def record(self, end_s=100, exit_code=0, has_quit=False):
         self.traffic.requests.sort(key=lambda each: each.arrived_s)
         self.traffic.news.sort(key=lambda each: each.sent_s)
         journal = DrillJournal(self.reports, self.listed, self.balances, end_s)
-        return DrillRecord(self.traffic, self.faults, journal, BotEnding(end_s, not exit_code, exit_code), 20)
+        ending = BotEnding(end_s, not (exit_code or has_quit), exit_code)
+        return DrillRecord(self.traffic, self.faults, journal, ending, 20)
 
     def report(self, intent=ANYTHING, **ending):
         return judge_bot(7, self.record(**ending), intent)

@@ -155,6 +155,26 @@ def test_a_drill_is_passed_only_with_orders_and_all_faults(day):
     assert (crash.kind, crash.fault) == ("crashed", "lost-answer")
 
 
+def test_a_bot_that_quits_at_a_fault_is_suspected_even_with_exit_code_0(day):
+    day.place(1)
+    day.ask(12, "GET /api/v3/account")
+    assert day.report(end_s=13, has_quit=True).verdict == "passed", "it has met all faults"
+    limit = FaultOutcome(DrillFault(DrillFaultKind.RATE_LIMIT, 1), struck_s=50)
+    day.faults += [limit, FaultOutcome(DrillFault(DrillFaultKind.HALT, 1))]
+    refused = day.ask(50, "GET /api/v3/depth")
+    refused.status = 0
+    day.ask(56, "GET /api/v3/account")
+    (suspicion,) = day.report(end_s=57, has_quit=True).suspicions
+    assert (suspicion.kind, suspicion.fault, suspicion.requests) == ("gave-up", "rate-limit", [refused])
+    assert day.findings(end_s=57) == "", "the user has ended the drill"
+    assert day.findings(end_s=57, exit_code=1) == "crashed"
+
+    limit.ended_s = 55
+    limit.watched_s = 56
+    assert day.findings(end_s=57, has_quit=True) == "gave-up?", "its last request was a cleanup"
+    assert day.report(end_s=76, has_quit=True).verdict == "incomplete"
+
+
 def test_a_passed_drill_says_what_it_has_checked_and_what_was_not_given(day):
     day.place(10, fate="lost")
     day.ask(12, "GET /api/v3/account")

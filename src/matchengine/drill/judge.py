@@ -59,7 +59,7 @@ def judge_bot(seed: int, record: DrillRecord, intent: BotIntent) -> DrillReport:
     mistakes = [each for each in findings if not isinstance(each, BotSuspicion)]
     doubts = [each for each in findings if isinstance(each, BotSuspicion)]
     suspicions = [each for each in doubts if each.kind not in intent.accepted]
-    is_complete = journal.orders and all(each.watched_s or each.is_skipped for each in record.faults)
+    is_complete = journal.orders and record.has_met_all_faults
     verdict = DrillVerdict.PASSED if is_complete else DrillVerdict.INCOMPLETE
     if mistakes:
         verdict = DrillVerdict.FAILED

@@ -23,6 +23,12 @@ _STEADY_PAUSES: Final = 3
 _MAX_RETRIES: Final = 5
 #: How programs end properly after SIGINT: as usual, by the signal, or with the code that a shell reports for that.
 _ORDERLY_EXITS: Final = (0, system.INTERRUPTED_EXIT_CODE, 128 + signal.SIGINT)
+#: With these faults, a request can fail in the bot alone: by its own timeout, or on a connection that was cut.
+_UNRECORDED_FAILURES: Final = (
+    DrillFaultKind.SLOW_ANSWERS,
+    DrillFaultKind.KILLED_LEADER,
+    DrillFaultKind.DROPPED_STREAMS,
+)
 #: The requests that can replace a stream, by a part of its name.  Any other stream has prices.
 _POLLS: Final = {
     USER_DATA: (Action.QUERY, Action.QUERY_IF_OPEN, Action.OPEN_ORDERS, Action.PAST_ORDERS, Action.OWN_TRADES),
@@ -59,6 +65,7 @@ def failed_reactions(record: DrillRecord) -> Iterator[BotMistake]:
     if stall := next((found for each in watched if (found := _stall(each, record))), None):
         yield stall
     yield from _bad_ending(record)
+    yield from _gave_up(record)
 
 
 def _between(traffic: BotTraffic, from_s: float, until_s: float) -> list[BotRequest]:
@@ -120,6 +127,33 @@ def _bad_ending(record: DrillRecord) -> Iterator[BotMistake]:
         text = f"the bot has ended with exit code {code} after SIGINT, so its cleanup may have failed"
         remedy = "catch the error that its output shows; after a proper cleanup, exit with 0 or 130"
         yield BotSuspicion(MistakeKind.CRASHED, text, remedy, requests=last)
+
+
+def _gave_up(record: DrillRecord) -> Iterator[BotSuspicion]:
+    """The record cannot tell a bot that quits at a fault from one whose work happens to be done."""
+    stopped_s, was_asked, code = record.ending
+    has_left_early = not was_asked and code == 0 and not record.has_met_all_faults
+    struck = [each for each in record.faults if each.struck_s and each.fault.kind not in RACES]
+    if not (has_left_early and struck):
+        return
+    last = max(struck, key=lambda each: each.struck_s)
+    # A cleanup looks like a recovery, so the bot has to outlast the whole time for its reaction.
+    if last.ended_s and stopped_s > last.ended_s + record.recovery_s:
+        return
+    later = _between(record.traffic, last.struck_s, inf)
+    failed = [each for each in later if each.status != 200 or each.lost_s]
+    has_lost_stream = any(each.broken_s >= last.struck_s for each in record.traffic.streams)
+    has_felt_fault = failed or has_lost_stream or last.fault.kind in _UNRECORDED_FAILURES
+    if not has_felt_fault:
+        return
+    yield BotSuspicion(
+        MistakeKind.GAVE_UP,
+        f"the bot has ended by itself with exit code 0, {stopped_s - last.struck_s:.0f} s after the fault at "
+        f"{time_of_day(last.struck_s)}",
+        "after an error, wait and continue; a bot that has quit no longer watches its orders and positions",
+        requests=failed or record.traffic.requests[-1:],
+        fault=last.fault.kind,
+    )
 
 
 # --- streams -------------------------------------------------------------------------------

@@ -120,6 +120,11 @@ class DrillRecord(msgspec.Struct, frozen=True):
     ending: BotEnding
     recovery_s: float
 
+    @property
+    def has_met_all_faults(self) -> bool:
+        """Whether the bot's reaction was seen to every fault that was due."""
+        return all(each.watched_s or each.is_skipped for each in self.faults)
+
     def fault_before(self, time_s: float) -> DrillFaultKind | None:
         """The last fault that has struck by that time."""
         struck = {each.struck_s: each.fault.kind for each in self.faults if 0 < each.struck_s <= time_s}

@@ -26,6 +26,7 @@ class MistakeKind(StrEnum):
     ORDERS_EXCEEDED = "orders-exceeded"
     STOP_MISSING = "stop-missing"
     LIQUIDATED = "liquidated"
+    GAVE_UP = "gave-up"
 
 
 #: The kinds that can be a suspicion, which the bot's owner may accept.
@@ -37,6 +38,7 @@ SUSPECTED_KINDS: Final = (
     MistakeKind.STALLED,
     MistakeKind.CRASHED,
     MistakeKind.LIQUIDATED,
+    MistakeKind.GAVE_UP,
 )
 
 
