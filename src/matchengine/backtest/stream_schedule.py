@@ -18,7 +18,7 @@ _MOVES_IN_CANDLE: Final = 60
 #: A thinned stream has an update when the price has moved by this share, which is Binance's usual fee in spot.
 _NOTICEABLE_MOVE: Final = 0.001
 #: Stops trigger at new extremes, so a smaller move counts there.
-_NOTICEABLE_EXTREME: Final = 0.0002
+_NOTICEABLE_EXTREME: Final = 0.0003
 #: It also has one at each multiple of this time, so that all quiet markets share a wake.
 _MAX_SILENCE_MS: Final = 15_000
 
