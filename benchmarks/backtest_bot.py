@@ -1,4 +1,8 @@
-"""Bots for Binance with ccxt's defaults: ``backtest_bot.py KIND WAKES`` writes what a wake has cost to spent.json."""
+"""Bots for Binance with their libraries' defaults.
+
+``backtest_bot.py KIND WAKES`` writes what the wakes have cost to spent.json.  ``backtest_bot.py start`` only reads the
+past of each contract.
+"""
 
 import asyncio
 import json
@@ -10,9 +14,10 @@ from pathlib import Path
 import ccxt
 import ccxt.pro
 import psutil
+import requests
 
-# Most bots block, and only the one that follows a stream needs the event loop.
-# ruff: noqa: ASYNC251
+# Most bots block, and only those that follow a stream need the event loop.
+# ruff: noqa: ASYNC210, ASYNC251
 
 _KEYS = {"apiKey": "made-up", "secret": "made-up"}
 _WARM_UP_WAKES = 20
@@ -39,11 +44,33 @@ async def stream(exchange: ccxt.pro.binance) -> None:
     await exchange.watch_ticker("BTC/USDT")
 
 
+async def candles(exchange: ccxt.pro.binance) -> None:
+    await exchange.watch_ohlcv("BTC/USDT", "1m")
+
+
+async def book(exchange: ccxt.pro.binance) -> None:
+    await exchange.watch_bids_asks(["BTC/USDT"])
+
+
+async def plain_requests(_keys: dict[str, str]) -> None:
+    requests.get("https://api.binance.com/api/v3/ticker/24hr?symbol=BTCUSDT", timeout=10).raise_for_status()
+    time.sleep(5)
+
+
+def read_past() -> None:
+    exchange = ccxt.binanceusdm(_KEYS)
+    for symbol in exchange.load_markets():
+        exchange.fetch_ohlcv(symbol, "1h", limit=1000)
+
+
 _KINDS = {
     "minute": (minute, ccxt.binance),
     "seconds": (seconds, ccxt.binance),
     "futures": (futures, ccxt.binanceusdm),
     "stream": (stream, ccxt.pro.binance),
+    "candles": (candles, ccxt.pro.binance),
+    "book": (book, ccxt.pro.binance),
+    "requests": (plain_requests, dict),
 }
 
 
@@ -66,4 +93,7 @@ async def main(kind: str, wakes: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1], int(sys.argv[2])))
+    if sys.argv[1] == "start":
+        read_past()
+    else:
+        asyncio.run(main(sys.argv[1], int(sys.argv[2])))

@@ -28,6 +28,9 @@ class Release:
     def has_futures(self) -> bool:
         return (self.directory / "src/matchengine/exchange/futures").is_dir()
 
+    def has_quick_backtests(self) -> bool:
+        return (self.directory / "src/matchengine/backtest/stream_schedule.py").exists()
+
 
 THIS = Release("matchengine", ROOT, sys.executable)
 
