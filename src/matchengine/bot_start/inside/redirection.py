@@ -14,6 +14,7 @@ from typing import Any
 from .allowed_hosts import AllowedHosts
 from .destinations import MESSAGES_MARK, VENUE_MARK, is_binance, messenger_at
 from .hooks import Original, after_import, wrap
+from .root_certificates import DeferredCertificates
 from .settings import BotSettings
 from .unencrypted import UnencryptedObject, unencrypted_socket
 
@@ -36,8 +37,9 @@ class Redirection:
             wrap(socket, name, self._look_up)
         for name in ("connect", "connect_ex"):
             wrap(socket.socket, name, self._connect)
+        after_import("ssl", self._redirect_ssl)
         # truststore has a context of its own, which asks the system to verify the certificate.
-        for module in ("ssl", "truststore", "pip._vendor.truststore"):
+        for module in ("truststore", "pip._vendor.truststore"):
             after_import(module, self._redirect_tls)
         after_import("asyncio", self._redirect_proactor)
         after_import("urllib3.contrib.pyopenssl", _keep_ssl)
@@ -87,6 +89,11 @@ class Redirection:
 
         for name in ("getaddrinfo", "gethostbyname"):
             wrap(pycares.Channel, name, look_up)
+
+    def _redirect_ssl(self, ssl: Any) -> None:
+        # First, so that a redirected connection does not get as far as the loading.
+        DeferredCertificates(ssl).install()
+        self._redirect_tls(ssl)
 
     def _redirect_tls(self, ssl: Any) -> None:
         """No server here could show Binance's certificate, so these connections go without TLS."""
