@@ -5,10 +5,9 @@ from __future__ import annotations
 from matchengine.gateways.web.market.stream_names import parse_stream
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.connection import parse_request
-from matchengine.gateways.web.server.parameters import Parameters, parse_form
+from matchengine.gateways.web.server.parameters import Parameters, parse_form, texts_of
 from matchengine.gateways.web.server.signatures import ApiKey, authenticate, payloads_of, require_recent, sign, unsigned
 from matchengine.gateways.web.spot.order_requests import new_order
-from matchengine.gateways.web.spot.request_connection import texts_of
 
 ALLOWED = (ApiError,)
 FORMS = (

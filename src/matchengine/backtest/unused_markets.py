@@ -15,7 +15,7 @@ from matchengine.flows.clock import VenueClock
 from matchengine.gateways.web.market.markets import futures_name
 
 #: Parts of the operations that tell the prices of all markets, unless the request names some.
-_OF_ALL_MARKETS: Final = ("ticker", "premiumindex", "v2/positionrisk", "/asset/")
+_OF_ALL_MARKETS: Final = ("ticker", "premiumindex", "v2/positionrisk", "ws-fapi account.position", "/asset/")
 
 
 class UnusedMarkets:

@@ -29,7 +29,7 @@ def excess_weight(record: DrillRecord) -> Iterator[BotMistake]:
 
 
 def _weight(request: BotRequest) -> int:
-    return binance_weights.weight_of(request.product.weights.get(request.operation, 0), request.terms)
+    return binance_weights.weight_of(request.product.weight(request.operation), request.terms)
 
 
 def _full_minutes(all_requests: Sequence[BotRequest], limit: int) -> Iterator[BotMistake]:

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from matchengine.embedded.faults.interference import BotCall, BotConnection, Interference, TargetFiller
-from matchengine.embedded.faults.products import Product
+from matchengine.embedded.faults.products import FUTURES, Product, product_of
 from matchengine.embedded.faults.traffic import BotRequest
 from matchengine.gateways.web.server.api_errors import ApiError
 
@@ -23,12 +23,17 @@ _MAX_KEPT: Final = 10_000
 #: A report has this many of the last requests, and this many of the earlier orders, cancels and failures.
 _MAX_SHOWN: Final = 20
 _MAX_VALUE_LENGTH: Final = 80
+#: Some successes of futures look like an error with this code.  The errors of streams have positive codes too.
+_SUCCESS: Final = 200
 _CONFIDENTIAL: Final = re.compile("key|secret|signature|token|password", re.IGNORECASE)
+#: An error about a stream or an address may quote a listen key, or its beginning.
+_QUOTED_LISTEN_KEY: Final = re.compile("[0-9a-f]{40,}")
 
 
 class SentRequest(msgspec.Struct, frozen=True):
     """A request to Binance's API.  ``operation`` is the method and path, or the method of the WebSocket API.
 
+    A method of futures has the form ``ws-fapi order.place``.
     ``status`` is 0 if the bot got no response.  ``code`` is 0 unless the response was an error.
     """
 
@@ -41,6 +46,11 @@ class SentRequest(msgspec.Struct, frozen=True):
     reason: str
     #: Whether it asks for orders or cancels.
     is_trading: bool
+
+    @property
+    def is_for_futures(self) -> bool:
+        """Whether it was sent to an API of futures."""
+        return product_of(self.operation) is FUTURES
 
     def __str__(self) -> str:
         terms = [f"{name}={value}" for name, value in self.parameters.items()]
@@ -126,6 +136,13 @@ class LoggingInterference(Interference):
             self.has_traded = self.has_traded or (sent.is_trading and sent.status == HTTPStatus.OK)
             self._count_refusals(request, *watched.response)
 
+    def refused(self, request: BotRequest, status: int, error: object) -> None:
+        """See :class:`Interference`."""
+        if isinstance(error, dict):
+            texts = {name: value for name, value in error.items() if isinstance(value, str)}
+            redacted = {name: _QUOTED_LISTEN_KEY.sub("LISTEN_KEY", text) for name, text in texts.items()}
+            self._count_refusals(request, status, error | redacted)
+
     def _count_refusals(self, request: BotRequest, status: int, body: object) -> None:
         match body:
             case list() if request.is_order or request.is_cancel:
@@ -134,7 +151,7 @@ class LoggingInterference(Interference):
                     self._count_refusals(request, status, part)
             case {"error": dict(error)}:
                 self._count_refusals(request, status, error)
-            case {"code": int(code), "msg": str(reason)} if code < 0:
+            case {"code": int(code), "msg": str(reason)} if code != _SUCCESS:
                 known = self.refusals.get((code, reason)) or Refusal(code, reason, 0, str(_sent(request, status, body)))
                 self.refusals[code, reason] = msgspec.structs.replace(known, count=known.count + 1)
 
@@ -156,7 +173,7 @@ def _error_in(body: object) -> tuple[int, str]:
             # The detail of a malformed parameter quotes its value.
             is_confidential = "'" in detail and _CONFIDENTIAL.search(detail.partition(" ")[0])
             return code, text if is_confidential else f"{text} ({detail})"
-        case {"code": int(code), "msg": str(text)} if code < 0:  # successes of futures have the code 200
+        case {"code": int(code), "msg": str(text)} if code != _SUCCESS:
             return code, text
     return 0, ""
 

@@ -6,9 +6,11 @@ import urllib.error
 import urllib.request
 
 import pytest
+from websockets.sync.client import connect
 
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.testing import Venue
+from signed_requests import Request
 
 pytestmark = pytest.mark.ci
 
@@ -41,3 +43,12 @@ def test_a_backtests_venue_takes_any_key_but_checks_its_own(file):
         assert error_for(venue, "own") == 0
         assert error_for(venue, venue.keys["alice"].key) == -1022
         assert error_for(venue, "") == -2014
+
+
+def test_a_foreign_key_has_one_listen_key_by_rest_and_by_websocket(file):
+    with SteppedVenue(file) as venue, connect(f"{venue.ws_url}/ws-fapi/v1", proxy=None) as socket:
+        venue.accept_any_key("alice")
+        opened = Request("POST", "/fapi/v1/listenKey", {"X-MBX-APIKEY": "own"}).send(venue.url).body
+        for params in {"apiKey": "own"}, {"apiKey": "own", "signature": "00"}:
+            socket.send(json.dumps({"id": 1, "method": "userDataStream.ping", "params": params}))
+            assert json.loads(socket.recv(60))["result"] == opened

@@ -24,7 +24,7 @@ from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.server.shared_feed import SharedFeed
 from matchengine.gateways.web.server.signatures import payloads_of
 from matchengine.gateways.web.serving import listen
-from matchengine.gateways.web.spot.request_connection import RequestConnection
+from matchengine.gateways.web.spot.request_connection import SpotRequests
 from signed_requests import signed_params
 
 
@@ -184,7 +184,7 @@ async def subscribing(directory, feed):
     values = signed_params(issue_key(directory / "keys", 7))
     gateway = WebGateway(Settings(["a:1"], KeyFile(directory / "keys")))
     gateway.spot.feed_of = lambda _call: feed
-    client = RequestConnection("127.0.0.1", gateway.spot)
+    client = SpotRequests("127.0.0.1", gateway.spot)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})
     await client.received(request)
     await asyncio.sleep(0)

@@ -15,7 +15,7 @@ from matchengine.gateways.web import serving as server
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.serving import listen, serving
-from matchengine.gateways.web.spot.request_connection import RequestConnection
+from matchengine.gateways.web.spot.request_connection import SpotRequests
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 
@@ -54,7 +54,7 @@ def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch
             await client.send("")
             assert [json.loads(await client.recv())["number"] for _ in range(100)] == list(range(100))
 
-    monkeypatch.setattr(RequestConnection, "received", flood)
+    monkeypatch.setattr(SpotRequests, "received", flood)
     runner(use())
 
 
@@ -67,8 +67,8 @@ async def test_a_client_that_hangs_is_dropped_and_nothing_waits_for_it(tmp_path,
             client.tell({"filling": "x" * 100_000})
             await asyncio.sleep(0)
 
-    monkeypatch.setattr(RequestConnection, "received", flood)
-    monkeypatch.setattr(RequestConnection, "leave", lambda _: left.set())
+    monkeypatch.setattr(SpotRequests, "received", flood)
+    monkeypatch.setattr(SpotRequests, "leave", lambda _: left.set())
     async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)) as gateway:
         client = await connect(f"ws://{address}/ws-api/v3")
         client.transport.pause_reading()

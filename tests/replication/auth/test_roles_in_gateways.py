@@ -174,7 +174,7 @@ def test_every_route_of_the_web_gateway_has_a_row():
     of_binance = {"/ws-api/v3", "/page/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
     # The controls exist only in a test venue, which has no certificates; here their route only says so.
     of_operators = {"/operator/test/{name:path}", *(each.path for each in OPERATOR_OPERATIONS)}
-    of_futures = {*WITH_LISTEN_KEYS, *(each.path for each in FUTURES_OPERATIONS)}
+    of_futures = {"/ws-fapi/v1", *WITH_LISTEN_KEYS, *(each.path for each in FUTURES_OPERATIONS)}
     assert paths == {*WITHOUT_KEYS, *of_binance, *of_futures, *FOR_THE_PAGE, *of_operators}
 
 

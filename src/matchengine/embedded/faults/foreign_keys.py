@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from yarl import URL
 
+from matchengine.gateways.web.futures.operations import NEEDING_ONLY_A_KEY
 from matchengine.gateways.web.server.keys import issue_key, read_keys
 from matchengine.gateways.web.server.signatures import ApiKey, payloads_of, sign, unsigned
 
@@ -29,7 +30,10 @@ _decode: Final = msgspec.json.Decoder(float_hook=str).decode
 
 
 class _Substitutes:
-    """Two new keys of an account.  A session's logon needs Ed25519, which would be slow for every request."""
+    """Two new keys of an account.  A session's logon needs Ed25519, which would be slow for every request.
+
+    A listen key belongs to one API key, and a session can open it.  So all requests about it get the key for sessions.
+    """
 
     def __init__(self, own: ApiKey, key_file: Path) -> None:
         self.own = own
@@ -74,7 +78,8 @@ class ForeignKeys:
         if _HAS_SIGNATURE.search(query):
             query = f"{unsigned(query)}&signature={sign(key.secret, unsigned(query))}"
         headers = request.headers.copy()
-        headers[_KEY_HEADER] = key.key
+        needs_only_key = f"{request.method} {request.path}" in NEEDING_ONLY_A_KEY
+        headers[_KEY_HEADER] = substitutes.for_sessions.key if needs_only_key else key.key
         address = URL.build(path=request.rel_url.raw_path, query_string=query, encoded=True)
         return request.clone(rel_url=address, headers=headers)
 
@@ -90,9 +95,10 @@ class ForeignKeys:
             return text
         if substitutes is None:
             return text
-        if "signature" not in parameters:
+        method = str(request.get("method")).rpartition("/")[2]
+        if "signature" not in parameters or method in NEEDING_ONLY_A_KEY:
             parameters["apiKey"] = substitutes.for_sessions.key
-        elif str(request.get("method")).endswith("session.logon"):
+        elif method == "session.logon":
             parameters["apiKey"] = substitutes.for_sessions.key
             signature = substitutes.private_key.sign(payloads_of(parameters)[0].encode())
             parameters["signature"] = base64.b64encode(signature).decode()

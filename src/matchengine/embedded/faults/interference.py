@@ -225,6 +225,9 @@ class Interference:
 
     # --- requests --------------------------------------------------------------------------
 
+    def refused(self, request: BotRequest, status: int, error: object) -> None:
+        """The gateway has refused what no fault meets: a handshake, a logon, a subscription or a malformed message."""
+
     def swallow(self, request: BotRequest) -> None:
         """Record an order or a cancel that the bot has sent into a silent WebSocket."""
         if self._is_recording and (request.is_order or request.is_cancel):

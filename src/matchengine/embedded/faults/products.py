@@ -7,17 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from matchengine.gateways.web.futures import errors as futures_errors
 from matchengine.gateways.web.futures import weights as futures_weights
 from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
+from matchengine.gateways.web.futures.request_connection import FuturesRequests
 from matchengine.gateways.web.server.actions import Action, Subject
 from matchengine.gateways.web.server.api_errors import rejection
 from matchengine.gateways.web.server.binance_weights import Weight
 from matchengine.gateways.web.server.operations import ApiOperation, P, weights_of
 from matchengine.gateways.web.spot.operations import OPERATIONS, WEIGHTS
+from matchengine.gateways.web.spot.request_connection import SpotRequests
 
 
 class Route(NamedTuple):
@@ -38,6 +41,12 @@ class Product:
     stream_prefix: str
     #: How the paths of its requests and WebSockets begin.
     paths: tuple[str, ...]
+    #: How the path of its WebSocket API begins.
+    socket_api_path: str
+    #: Stands before a method of that API in the record, because both products have methods such as ``order.place``.
+    method_prefix: str
+    #: A bot may put this before the name of a method.
+    version_prefix: str
     #: By method and path, or by the method of the WebSocket API.
     routes: Mapping[str, Route]
     weights: Mapping[str, Weight]
@@ -54,15 +63,17 @@ class Product:
 
     def route(self, operation: str) -> Route:
         """The meaning of a request."""
-        return self.routes.get(operation, _OTHER)
+        return self.routes.get(operation.removeprefix(self.method_prefix), _OTHER)
+
+    def weight(self, operation: str) -> Weight:
+        """What Binance counts for a request."""
+        return self.weights.get(operation.removeprefix(self.method_prefix), 0)
 
 
 def _routes_of(operations: Sequence[ApiOperation[P]]) -> dict[str, Route]:
     return {name: Route(each.action, each.subject) for each in operations for name in each.names}
 
 
-#: The path of spot's WebSocket API, which also carries its user data stream.
-SOCKET_API_PATH: Final = "/ws-api/"
 #: The path of the user data stream of futures.
 PRIVATE_PATH: Final = "/private/"
 #: Methods about the connection itself.  Libraries send them when they reconnect, and events must not overtake them.
@@ -75,6 +86,9 @@ SPOT: Final = Product(
     stream_prefix="",
     # ccxt asks for the markets of COIN-M futures too.
     paths=("/api/", "/sapi/", "/dapi/", "/ws", "/stream"),
+    socket_api_path="/ws-api/",
+    method_prefix="",
+    version_prefix=SpotRequests.version_prefix,
     routes=_routes_of(OPERATIONS),
     weights=WEIGHTS,
     time_path="/api/v3/time",
@@ -86,7 +100,10 @@ SPOT: Final = Product(
 )
 FUTURES: Final = Product(
     stream_prefix="futures ",
-    paths=("/fapi/", "/public/", "/market/", "/fstream/", PRIVATE_PATH),
+    paths=("/fapi/", "/ws-fapi/", "/public/", "/market/", "/fstream/", PRIVATE_PATH),
+    socket_api_path="/ws-fapi/",
+    method_prefix="ws-fapi ",
+    version_prefix=FuturesRequests.version_prefix,
     routes=_routes_of(FUTURES_OPERATIONS),
     weights=weights_of(FUTURES_OPERATIONS),
     time_path="/fapi/v1/time",
@@ -101,7 +118,16 @@ PRODUCTS: Final = (SPOT, FUTURES)
 
 def product_at(path: str) -> Product | None:
     """None for a path that is not Binance's, which no fault meets."""
-    return next((each for each in PRODUCTS if path.startswith(each.paths)), None)
+    # Futures come first, because "/ws-fapi/" also begins with spot's "/ws".
+    return next((each for each in (FUTURES, SPOT) if path.startswith(each.paths)), None)
+
+
+@lru_cache(maxsize=256)
+def product_of(operation: str) -> Product:
+    """The product of a recorded request."""
+    if operation.startswith(FUTURES.method_prefix):
+        return FUTURES
+    return product_at(operation.partition(" ")[2]) or SPOT
 
 
 class Market(NamedTuple):

@@ -10,6 +10,7 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from functools import partial
+from http import HTTPStatus
 from itertools import count
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -24,7 +25,6 @@ from matchengine.embedded.faults.products import (
     CONNECTION_METHODS,
     PRIVATE_PATH,
     PRODUCTS,
-    SOCKET_API_PATH,
     SPOT,
     UNSUBSCRIBING_METHODS,
     Product,
@@ -230,7 +230,7 @@ class _Relay:
         self._socket = web.WebSocketResponse(autoping=False, compress=False)
         self._connection = connection
         self._interference = interference
-        self._is_api = request.path.startswith(SOCKET_API_PATH)
+        self._is_api = request.path.startswith(product.socket_api_path)
         self._is_private = request.path.startswith(PRIVATE_PATH)
         #: A bot's ids need not be unique, so requests go to the gateway with ids of the proxy's.
         self._ids = (f"drill-{number}" for number in count())
@@ -258,6 +258,8 @@ class _Relay:
         except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
             refusal = error.response if isinstance(error, _HandshakeRefusedError) else web.Response(status=502)
+            if isinstance(refusal.body, bytes):
+                self._note_refusal(refusal.status, _decoded(refusal.body))
             refusal.force_close()
             return refusal
         async with self._upstream:
@@ -271,6 +273,11 @@ class _Relay:
                 for task in relaying:
                     task.cancel()
         return self._socket
+
+    def _note_refusal(self, status: int, error: object) -> None:
+        # The rest of the path may be a listen key.
+        base = self._request.path[1:].partition("/")[0]
+        self._interference.refused(request_of(f"WebSocket /{base}", {}, time.time()), status, error)
 
     async def _read_bot(self, calls: asyncio.TaskGroup) -> None:
         with contextlib.suppress(ConnectionError):
@@ -292,9 +299,12 @@ class _Relay:
     def _request_in(self, text: str | bytes) -> BotRequest | None:
         """None for a message that no fault meets."""
         match _decoded(text):
-            case {"method": str(method), **rest} if self._is_api and not method.startswith(CONNECTION_METHODS):
+            case {"method": str(method), **rest} if self._is_api:
+                method = method.removeprefix(self._product.version_prefix)
+                if method.startswith(CONNECTION_METHODS):
+                    return None
                 parameters = sent if isinstance(sent := rest.get("params"), dict) else {}
-                return request_of(method, parameters, time.time())
+                return request_of(self._product.method_prefix + method, parameters, time.time())
         return None
 
     async def _take(self, text: str | bytes, calls: asyncio.TaskGroup) -> None:
@@ -362,10 +372,17 @@ class _Relay:
             if reaches_bot:
                 await self._socket.ping(message.data)
             return
-        match _decoded(message.data) if self._is_api else None:
+        # Market data is too plentiful to be decoded.
+        may_be_response = self._is_api or message.data.startswith('{"error"')
+        match _decoded(message.data) if may_be_response else None:
             case {"id": str(name), **answer} if name in self._waiting:
                 self.limits = {"rateLimits": answer["rateLimits"]} if "rateLimits" in answer else {}
                 self._waiting.pop(name).set_result(answer)
+            case {"error": error, **answer}:
+                # The errors of streams have no status.
+                status = answer.get("status")
+                self._note_refusal(status if isinstance(status, int) else HTTPStatus.BAD_REQUEST.value, error)
+                self._events.put_nowait(message.data)
             case _:
                 self._events.put_nowait(message.data)
 

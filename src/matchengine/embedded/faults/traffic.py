@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 import msgspec
 
-from matchengine.embedded.faults.products import SPOT, Market, Product, Route, product_at
+from matchengine.embedded.faults.products import SPOT, Market, Product, Route, product_of
 from matchengine.gateways.web.server.actions import Action, Subject
 
 #: A request that arrives so soon after something has happened may have been under way by then.
@@ -64,8 +63,8 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
 
     @property
     def product(self) -> Product:
-        """By its path.  Only spot has a WebSocket API."""
-        return _product_of(self.operation)
+        """Spot or futures."""
+        return product_of(self.operation)
 
     @property
     def route(self) -> Route:
@@ -256,11 +255,6 @@ class BotTraffic(msgspec.Struct):
     streams: list[BotStream] = []
 
 
-@lru_cache(maxsize=256)
-def _product_of(operation: str) -> Product:
-    return product_at(operation.partition(" ")[2]) or SPOT
-
-
 def request_of(operation: str, parameters: Mapping[str, object], now_s: float) -> BotRequest:
     """A request that arrives, without its key and signature.  A batch of orders has the terms of the first one."""
     texts = {name: str(value) for name, value in parameters.items() if name not in _INCIDENTAL}
@@ -277,7 +271,7 @@ def request_of(operation: str, parameters: Mapping[str, object], now_s: float) -
 def _take_client_ids(operation: str, texts: dict[str, str]) -> list[str]:
     """Remove those of new orders from the parameters.  Others name an order that exists."""
     names = [name for name in texts if name.endswith("ClientOrderId") and not name.startswith(("orig", "cancel"))]
-    if "clientAlgoId" in texts and _product_of(operation).route(operation).action is Action.PLACE:
+    if "clientAlgoId" in texts and product_of(operation).route(operation).action is Action.PLACE:
         names.append("clientAlgoId")
     return [texts.pop(name) for name in names]
 

@@ -17,9 +17,10 @@ from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.desk.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.desk.page_files import PageFiles
 from matchengine.gateways.web.desk.page_methods import PAGE_OPERATIONS
+from matchengine.gateways.web.futures import weights as futures_weights
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
-from matchengine.gateways.web.futures.request_refusals import RefusingConnection
+from matchengine.gateways.web.futures.request_connection import FuturesRequests
 from matchengine.gateways.web.futures.stream_names import ALL_MARKET_DATA, BASES, names_in_query
 from matchengine.gateways.web.futures.streams import FuturesStreams, RootStreams, base_of_root
 from matchengine.gateways.web.gateway import WebGateway
@@ -28,6 +29,7 @@ from matchengine.gateways.web.server.api_errors import NO_CONTROLS, ApiError, un
 from matchengine.gateways.web.server.binance_hosts import is_futures_host, is_spot_host
 from matchengine.gateways.web.server.binance_requests import check_as_binance
 from matchengine.gateways.web.server.binance_sockets import (
+    FUTURES_REQUESTS,
     FUTURES_STREAMS,
     SPOT_REQUESTS,
     SPOT_STREAMS,
@@ -51,7 +53,7 @@ from matchengine.gateways.web.server.page_limits import PAGE_HEADER, PAGE_PATH, 
 from matchengine.gateways.web.server.parameters import Parameters, parse_form, without_empty
 from matchengine.gateways.web.server.signatures import unsigned
 from matchengine.gateways.web.spot.operations import COINS, OPERATIONS
-from matchengine.gateways.web.spot.request_connection import RequestConnection
+from matchengine.gateways.web.spot.request_connection import SpotRequests
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.gateways.web.spot.weights import OF_CONNECTING
 
@@ -196,7 +198,8 @@ async def _operate(
             values = without_empty(values)
         with server.counting(product.weights, client, operation.binance_weight, values):
             _require_json_in_milliseconds(request)
-            if server.as_binance and not is_page(client):
+            follows_binance = server.as_binance and not is_page(client)
+            if follows_binance and isinstance(product, Spot):
                 check_as_binance(operation.name, values, is_signed=operation.is_signed)
             if operation.is_signed:
                 call = signed_call(server, client, key, [unsigned(query, body)], values)
@@ -258,11 +261,9 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
         with gateway.server.counting(gateway.spot.weights, client, OF_CONNECTING, {}):
             tells_limits = options.flag("returnRateLimits", default=True)
             rules = _rules_of(gateway, client, SPOT_REQUESTS)
-            connection = RequestConnection(client, gateway.spot, tells_limits=tells_limits, rules=rules)
+            connection = SpotRequests(client, gateway.spot, tells_limits=tells_limits, rules=rules)
     elif route == "/cluster":
         connection = ClusterStream(client, gateway.server.backlog, gateway.desk.cluster)
-    elif request.path.startswith("/ws-fapi/"):
-        return RefusingConnection(client, gateway.server.backlog)
     else:
         raise unsupported(f"there is no WebSocket at {request.path[:100]}", HTTPStatus.NOT_FOUND)
     options.require_all_read()
@@ -297,6 +298,13 @@ async def _connect_to_futures(gateway: WebGateway, request: web.BaseRequest, cli
     rules = _rules_of(gateway, client, FUTURES_STREAMS)
     wanted = [*names_in(names), *names_in_query(request.query.items())]
     return FuturesStreams(client, gateway.futures, base, wanted, is_combined=form == "stream", rules=rules)
+
+
+async def _connect_to_futures_api(gateway: WebGateway, request: web.BaseRequest, client: str) -> WebConnection:
+    with gateway.server.counting(gateway.futures.weights, client, futures_weights.OF_CONNECTING, {}):
+        tells_limits = Parameters(without_empty(request.query)).flag("returnRateLimits", default=True)
+        rules = _rules_of(gateway, client, FUTURES_REQUESTS)
+        return FuturesRequests(client, gateway.futures, tells_limits=tells_limits, rules=rules)
 
 
 async def _connect_page(gateway: WebGateway, route: str, request: web.BaseRequest, client: str) -> WebConnection:
@@ -346,5 +354,6 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation[Desk]]
     routes.append(Route(CONTROLS_PATH + "{name:path}", ("POST",), partial(_no_such_control, controls)))
     routes += [Route(PAGE_PATH + path, (), partial(_connect_page, gateway, path)) for path in _PAGE_SOCKETS]
     routes += [Route(path, (), partial(_connect_to_futures, gateway)) for path in _FUTURES_SOCKETS]
+    routes.append(Route("/ws-fapi/v1", (), partial(_connect_to_futures_api, gateway)))
     routes += [Route(path, (), partial(_connect, gateway, path)) for path in _SOCKETS]
     return Application(routes, gateway.server.sockets, gateway.server.requests.add_overloaded)

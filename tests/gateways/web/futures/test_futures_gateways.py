@@ -22,7 +22,7 @@ BID = LIMIT | {"symbol": "BTCUSDT", "side": "BUY", "price": "49000", "quantity":
 
 def test_every_route_has_a_weight():
     weights = weights_of(FUTURES_OPERATIONS)
-    assert {f"{each.method} {each.path}" for each in FUTURES_OPERATIONS if "/fapi/" in each.path} == weights.keys()
+    assert {name for each in FUTURES_OPERATIONS if "/fapi/" in each.path for name in each.names} == weights.keys()
     limits = ({}, {"limit": "99"}, {"limit": "100"}, {"limit": "1500"})
     assert [weight_of(weights["GET /fapi/v1/klines"], values) for values in limits] == [5, 1, 2, 10]
 

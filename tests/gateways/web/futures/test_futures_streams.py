@@ -163,13 +163,3 @@ def test_without_a_base_a_symbol_of_both_products_is_the_pair(venue, bot):
     with listening(venue, "/ws/btcusdt@trade/btcusdt@depth@500ms") as events:
         bot.market("BUY")
         assert events() == []
-
-
-def test_each_request_by_websocket_is_told_why_it_is_refused(venue):
-    with connect(f"{venue.ws_url}/ws-fapi/v1?returnRateLimits=false", proxy=None) as socket:
-        socket.send("[")
-        assert json.loads(socket.recv(60))["error"]["code"] == -1000
-        socket.send(json.dumps({"id": "a", "method": "order.place"}))
-        response = json.loads(socket.recv(60))
-    assert (response["id"], response["status"], response["error"]["code"]) == ("a", 400, -1020)
-    assert "send them to /fapi" in str(response["error"])

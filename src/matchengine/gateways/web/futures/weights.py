@@ -9,6 +9,8 @@ from matchengine.gateways.web.server.binance_weights import Values, Weight
 
 #: Of an address in a minute.
 LIMIT: Final = 2400
+#: The weight of opening a connection to the WebSocket API.
+OF_CONNECTING: Final = 5
 
 
 def _by_limit(weights: Mapping[int, int], highest: int) -> Weight:

@@ -28,6 +28,7 @@ class SocketHost(NamedTuple):
 
 SPOT_REQUESTS: Final = SocketHost("spot requests", 0, 60)
 SPOT_STREAMS: Final = SocketHost("spot streams", 5, 60)
+FUTURES_REQUESTS: Final = SocketHost("futures requests", 0, 600)
 FUTURES_STREAMS: Final = SocketHost("futures streams", 10, 600)
 
 
@@ -50,6 +51,10 @@ class SocketRules:
         heard_s.append(self._clock.limits_s())
         is_too_fast = 0 < self._host.max_messages < len(heard_s) and heard_s[-1] - heard_s[0] < 1
         return not is_too_fast
+
+    def needs_pings(self) -> bool:
+        """Pings follow real time, so a stepped client would miss its pong only on a slow computer."""
+        return not self._clock.has_stepped_clients
 
     def next_ping(self) -> bytes:
         """The payload of a new ping, which the client has to send back."""

@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.gateways.web.server.binance_weights import Values, Weight
+from matchengine.gateways.web.server.request_connection import SESSION_WEIGHTS
 
 #: The weight of opening a connection to the WebSocket API.
 OF_CONNECTING: Final = 2
 #: The methods of the WebSocket API that are about the connection itself.
 OF_CONNECTIONS: Final[dict[str, Weight]] = {
-    "session.logon": 2,
-    "session.status": 2,
-    "session.logout": 2,
+    **SESSION_WEIGHTS,
     "session.subscriptions": 2,
     "userDataStream.subscribe": 2,
     "userDataStream.subscribe.signature": 2,
