@@ -194,10 +194,11 @@ def test_the_past_takes_no_memory(book):
         gc.collect()
         return tracemalloc.get_traced_memory()[0]
 
-    memory_after(300)
+    memory_after(200)
     tracemalloc.start()
     try:
-        before = memory_after(50)
+        # The engine keeps its last 100 trades, and all of them have to be traced ones.
+        before = memory_after(150)
         assert memory_after(200) - before < 8 * 200
     finally:
         tracemalloc.stop()
