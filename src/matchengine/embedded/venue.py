@@ -255,6 +255,8 @@ class EmbeddedVenue(DeclaredVenue):
         https = self.file.up.https
         certificate = certificate_in(str(https)) if https else None
         await clock.advance_to(stored_time_ns(self.directory))
+        for candles in self.candle_flows():
+            candles.may_serve_past = self.file.has_served_past
         await self._trade_the_past(node.config, clock.now_ns)
         stack.push_async_callback(node.stop, has_clients=False)
         await node.start()
@@ -286,6 +288,7 @@ class EmbeddedVenue(DeclaredVenue):
             ranking_asset=up.ranking_asset,
             strict=up.strict,
             mark_directory=self.directory,
+            distant_pasts={flow.symbol: past for flow in self.candle_flows() if (past := flow.served_past())},
             clock=MovableClock(self.clock.now_ns, self.clock.speed),
             local_status=self._status_of,
         )

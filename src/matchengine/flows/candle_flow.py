@@ -33,6 +33,7 @@ from matchengine.flows.node_access import NodeAccess
 from matchengine.flows.order_rules import MAX_PARTS, OrderRules
 from matchengine.flows.price_mover import PriceMover
 from matchengine.flows.quiet_run import QuietRun
+from matchengine.flows.served_past import ServedPast, UntradedCandles, untraded_candles
 from matchengine.flows.stages import needs_stages, stage_length, with_limits_passed
 from matchengine.gateways.web.market.candles import INTERVALS
 from matchengine.gateways.web.market.recorded_sums import SUM_DECIMALS, CandleSums, ClosedCandle, RecordedSums
@@ -115,13 +116,20 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         self._is_resting = False
         #: Only while turns are written ahead.
         self._run: QuietRun | None = None
+        #: Whether the gateway can take a :meth:`served_past`.
+        self.may_serve_past = False
+        self._untraded: UntradedCandles | None = None
+
+    @property
+    def _file(self) -> CandleFile:
+        return CandleFile(self.dates.interval, self._candles, self._sums)
 
     def played(self) -> PlayedCandles:
         """The candles, and how far they have come.  Only after the first turn."""
-        file = CandleFile(self.dates.interval, self._candles, self._sums)
         candle, offset_ms = self._present()
         price = candle.close if offset_ms >= self._length_ms else self._path.price_at(max(self._passed - 1, 0))
-        return PlayedCandles(file, self.dates.shift_ms or 0, Decimal(self._instrument.tick_size), self._lot, price)
+        tick = Decimal(self._instrument.tick_size)
+        return PlayedCandles(self._file, self.dates.shift_ms or 0, tick, self._lot, price)
 
     def prices_at(self, times_ms: Iterable[int]) -> list[int]:
         """The path's prices in ticks at these times of the venue, which may lie ahead.  Only after the first turn."""
@@ -151,7 +159,17 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         """See :class:`InstrumentFlow`."""
         for path in self._bookmark, self._recorded_sums.path:  # of a start that was interrupted
             path.unlink(missing_ok=True)
-        return self.dates.plan_past(end_ns)
+        begin_ns = self.dates.plan_past(end_ns)
+        self._untraded = untraded_candles(self._file, self.dates, self._lot) if self.may_serve_past else None
+        if self._untraded is None:
+            return begin_ns
+        if self._sums:
+            self._recorded_sums.add(self._untraded.closed_spans())
+        return self._untraded.end_ms * NS_IN_MS - 1
+
+    def served_past(self) -> ServedPast | None:
+        """What the flow has left out of its past, if anything.  Only after the past."""
+        return ServedPast(self._untraded, self._rules) if self._untraded else None
 
     def _saved(self) -> _Progress | None:
         """The bookmark, unless it is of another file."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
+from decimal import Decimal
 from pathlib import Path
 from typing import Final
 
@@ -15,7 +16,7 @@ from msgspec.structs import replace
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.decimals import mark_decimals, marks_per_tick
 from matchengine.exchange.instruments import Instrument
-from matchengine.flows.candle_file import CandleFile, FileCandle, read_marks
+from matchengine.flows.candle_file import CandleFile, FileCandle, mark_unit, read_marks
 from matchengine.flows.candle_flow import FollowedCandles
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.events import OnEvent, VenueEvent
@@ -23,6 +24,7 @@ from matchengine.flows.funding_file import HOUR_MS, read_funding
 from matchengine.flows.mark_path import MarkCandles, MarkPath
 from matchengine.flows.market_access import MarketAccess
 from matchengine.flows.order_rules import OrderRules
+from matchengine.flows.served_past import ServedPast, UntradedCandles
 from matchengine.gateways.web.futures.mark_history import MarkHistory
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.venue_file.model import CandleFlow, InstrumentEntry, name_of_files
@@ -46,6 +48,7 @@ class FollowedContract(FollowedCandles):
         self._rates = read_funding(flow.funding, hours, span_ms, on_event) if flow.funding else {}
         #: The venue's time of the funding whose rate was set last.
         self._funding_ms: int | None = None
+        self._entry = entry
         self._marks: MarkCandles | None = None
         if flow.marks:
             self._marks = MarkCandles(name_of_files(flow.marks), file, read_marks(flow, entry, on_event), on_event)
@@ -58,7 +61,14 @@ class FollowedContract(FollowedCandles):
     def plan_past(self, end_ns: int) -> int:
         """See :class:`flows.InstrumentFlow`."""
         self._history.path.unlink(missing_ok=True)  # of a start that was interrupted
-        return super().plan_past(end_ns)
+        begin_ns = super().plan_past(end_ns)
+        if self._untraded and self._marks:
+            self._record_untraded_marks(self._untraded, self._marks)
+        return begin_ns
+
+    def served_past(self) -> ServedPast | None:
+        """See :class:`FollowedCandles`."""
+        return ServedPast(self._untraded, self._rules, self._history, self._rates) if self._untraded else None
 
     async def lead(self, index: ContractIndex, access: MarketAccess) -> None:
         """See :class:`flows.InstrumentFlow`.  A mark from a file stays, and does not tell where the price has been."""
@@ -86,6 +96,12 @@ class FollowedContract(FollowedCandles):
         """Add a move of the index to the mark's candles."""
         if self._keeps_history:
             self._history.add(self._clock.now_ns() // NS_IN_MS, marks, mark_decimals(contract))
+
+    def _record_untraded_marks(self, untraded: UntradedCandles, marks: MarkCandles) -> None:
+        unit = mark_unit(self._entry)
+        tick = int(Decimal(self._entry.tick) / unit)
+        moves = ((each.time_ms + untraded.shift_ms, marks.pass_candle(each, tick)) for each in untraded.file.candles)
+        self._history.add_all(moves, decimals=-unit.adjusted())
 
     # --- funding ---------------------------------------------------------------------------
 

@@ -50,9 +50,9 @@ class FileDates:
         self.end_ms = file.candles[-1].time_ms + length_ms
         #: How much later than the venue's candles those of the file begin, as the days of another time zone do.
         self.phase_ms = self.first_ms - interval_start(file.interval, self.first_ms)
-        self._past_ms = flow.past_s * 1000 // length_ms * length_ms
+        self.past_ms = flow.past_s * 1000 // length_ms * length_ms
         #: The file's time at which the past ends.
-        self.live_ms = self.first_ms + self._past_ms
+        self.live_ms = self.first_ms + self.past_ms
         if self.live_ms > self.end_ms:
             covered = f"{(self.end_ms - self.first_ms) / _MINUTE_MS:.15g}m"
             raise InputError(f"{flow.name}: covers only {covered}, which is less than the past of {symbol}")
@@ -73,7 +73,7 @@ class FileDates:
         """Get ready for a new venue that opens at ``end_ns``; returns when the file's past begins, or ``end_ns``."""
         calendar = self._calendar
         shared_ms = calendar.shift_for(calendar.live_ms, end_ns // NS_IN_MS)
-        begin_ms = self.live_ms - self._past_ms - self.phase_ms + shared_ms
+        begin_ms = self.live_ms - self.past_ms - self.phase_ms + shared_ms
         if (begin_ms + self.length_ms) * NS_IN_MS > end_ns:
             return end_ns
         calendar.shift_ms = shared_ms

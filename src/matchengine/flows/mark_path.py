@@ -98,6 +98,17 @@ class MarkCandles:
             self._path.is_closed = has_closed and candle.time_ms == self._path.last_ms
         return self._path
 
+    def pass_candle(self, candle: FileCandle, tick: int) -> list[int]:
+        """Lead the mark through a whole candle of the last price, and return what its own candle shows of that."""
+        prices = (candle.open, candle.low, candle.high, candle.close)
+        path = self.path_at(candle, tick, has_closed=False)
+        if path is None:
+            return [price * tick for price in prices]
+        # Only the marks that stay, because a touched extreme is shown at the close.
+        marks = [path.marks_for(price)[-1] for price in prices]
+        path.is_closed = candle.time_ms == path.last_ms
+        return marks + path.shown([]) if path.is_closed else marks
+
     def _new_path(self, start_ms: int, tick: int) -> MarkPath | None:
         marks = self._within(self._marks, start_ms)
         return MarkPath(self._within(self._traded, start_ms), reduce(merge_candles, marks), tick) if marks else None

@@ -146,6 +146,8 @@ async def fundings(futures: Futures, call: Call) -> list[dict[str, Any]]:
     async def read(symbol: str) -> list[dict[str, Any]]:
         name = futures_name(symbol)
         (contract,) = await futures.contracts(name, with_fundings=True)
+        past = futures.server.settings.distant_pasts.get(symbol)
+        known = past.fundings(contract) if past else contract.fundings
         return [
             {
                 "symbol": name,
@@ -153,7 +155,7 @@ async def fundings(futures: Futures, call: Call) -> list[dict[str, Any]]:
                 "fundingRate": fixed(each.funding_rate),
                 "markPrice": fixed(each.mark_price),
             }
-            for each in contract.fundings
+            for each in known
             if each.time >= (since or 0) and (until is None or each.time < until)
         ]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import struct
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
@@ -38,14 +38,21 @@ class MarkHistory:
 
     def add(self, time_ms: int, marks: Sequence[int], decimals: int) -> None:
         """Note that the mark has taken these prices in turn."""
-        minute = _Minute(time_ms - time_ms % _MINUTE_MS, marks[0], max(marks), min(marks), marks[-1], decimals)
+        self.add_all([(time_ms, marks)], decimals)
+
+    def add_all(self, moves: Iterable[tuple[int, Sequence[int]]], decimals: int) -> None:
+        """:meth:`add` for each time and its marks."""
         with self.path.open("r+b" if self.path.exists() else "w+b") as file:
-            position = _count(file)
-            if position and (last := _read(file, position - 1)).time_ms >= minute.time_ms:
-                minute = _joined([last, minute])
-                position -= 1
-            file.seek(position * _RECORD.size)
-            file.write(_RECORD.pack(*minute))
+            count = _count(file)
+            last = _read(file, count - 1) if count else None
+            file.seek(count * _RECORD.size)
+            for time_ms, marks in moves:
+                minute = _Minute(time_ms - time_ms % _MINUTE_MS, marks[0], max(marks), min(marks), marks[-1], decimals)
+                if last and last.time_ms >= minute.time_ms:
+                    minute = _joined([last, minute])
+                    file.seek(-_RECORD.size, os.SEEK_CUR)
+                file.write(_RECORD.pack(*minute))
+                last = minute
 
     def candles(self, spans_ms: Sequence[range]) -> list[list[str] | None]:
         """The open, high, low and close of each span; None for a span before the first record."""

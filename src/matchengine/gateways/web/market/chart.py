@@ -93,7 +93,8 @@ class Chart:
             self._sums.pop((start_ms - start_ms % span_ms, span_ms), None)
 
     def _note_earlier(self, trade: pb.Trade) -> None:
-        if trade.trade_id > self._before.trade_id:
+        # The candles of a distant past all have the id 0.
+        if trade.trade_id >= self._before.trade_id:
             self._before = trade
 
     def drop_before(self, since_ms: int) -> None:

@@ -45,7 +45,9 @@ class MarketData:
 
     def __init__(self, server: Server) -> None:
         self.server = server
-        self.history = MarketHistory(server.reader, as_binance=server.as_binance)
+        self.history = MarketHistory(
+            server.reader, as_binance=server.as_binance, distant_pasts=server.settings.distant_pasts
+        )
         self.charts = Charts(self.history, server.clock)
         self.trades = SharedFeeds(self._trade_feed, _MAX_FEEDS)
         self.tickers = SharedFeeds(self._ticker_feed, _MAX_FEEDS)

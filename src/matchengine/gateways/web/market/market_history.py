@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 from itertools import pairwise
@@ -29,6 +29,7 @@ from matchengine.gateways.web.market.candles import (
     joined,
     next_start,
 )
+from matchengine.gateways.web.server.distant_past import DistantPast
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds, milliseconds_up
 from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
@@ -110,11 +111,19 @@ class MarketHistory:
     """Reads what the markets have traded.  A ``sequence`` is the market's present one, or None if it is not known.
 
     Binance always has a current candle.  So ``as_binance`` makes one of the remaining trades if its first have expired.
+    ``distant_pasts`` has the candles before the first trade of some markets.
     """
 
-    def __init__(self, reader: ExchangeReader, *, as_binance: bool = False) -> None:
+    def __init__(
+        self,
+        reader: ExchangeReader,
+        *,
+        as_binance: bool = False,
+        distant_pasts: Mapping[str, DistantPast] | None = None,
+    ) -> None:
         self.as_binance = as_binance
         self._reader = reader
+        self._distant_pasts = distant_pasts or {}
         self.forget()
 
     def forget(self) -> None:
@@ -241,11 +250,15 @@ class MarketHistory:
         return [*found, *await read(starts[-1], starts[-1] + SECOND_MS, last.trade.trade_id)]
 
     async def trade_before(self, symbol: str, time_ms: int, last_id: int = 0) -> pb.Trade:
-        """The last trade before a time, as of the trade ``last_id`` if given; empty if no such trade is kept."""
+        """The last trade before a time, as of the trade ``last_id`` if given; empty if no such trade is kept.
+
+        A trade of a distant past has only a price.
+        """
         with suppress(GapError):
             if trades := await self._lists.ask(self._read_trades, symbol, 1, 0, time_ms * NS_IN_MS, last_id):
                 return trades[0]
-        return pb.Trade()
+        past = self._distant_pasts.get(symbol)
+        return pb.Trade(price=past.price_before(time_ms) if past else "")
 
     # --- for charts ------------------------------------------------------------------------
 
@@ -270,6 +283,14 @@ class MarketHistory:
     # --- queries ---------------------------------------------------------------------------
 
     async def _read(self, symbol: str, since_ms: int, end_ms: int, length_ms: int, most: int) -> list[Candle]:
+        traded = await self._read_journal(symbol, since_ms, end_ms, length_ms, most)
+        past = self._distant_pasts.get(symbol)
+        distant = past.candles(since_ms, end_ms, length_ms, most) if past else []
+        if distant and traded and distant[-1].time == traded[0].time:
+            traded[0] = joined(milliseconds(traded[0].time), [distant.pop(), traded[0]])
+        return [*distant, *traded][:most]
+
+    async def _read_journal(self, symbol: str, since_ms: int, end_ms: int, length_ms: int, most: int) -> list[Candle]:
         since = since_ms * NS_IN_MS
         found = list[Candle]()
         pages = self._reader.pages(

@@ -49,6 +49,12 @@ class CandleSums(NamedTuple):
         starts = range(0, len(packed), _NUMBER_BYTES)
         return cls(*(int.from_bytes(packed[start : start + _NUMBER_BYTES], "little") for start in starts))
 
+    @classmethod
+    def total(cls, packed: Iterable[bytes]) -> Self:
+        """The sums of many packed ones.  One addition adds all columns, since each has room for its total."""
+        columns = sum(int.from_bytes(each, "little") for each in packed)
+        return cls.unpack(columns.to_bytes(len(cls._fields) * _NUMBER_BYTES, "little"))
+
 
 _RECORD_BYTES: Final = _SPAN.size + len(CandleSums().pack())
 
@@ -137,15 +143,16 @@ def _shown_in(file: BinaryIO, start_ms: int, end_ms: int) -> _Shown | None:
         return None
     sums = CandleSums(*map(sub, last.sums, before.sums))
     return _Shown(
-        _text(sums.volume),
-        _text(sums.notional),
+        sum_text(sums.volume),
+        sum_text(sums.notional),
         sums.trades,
-        _text(sums.taker_buy_volume),
-        _text(sums.taker_buy_notional),
+        sum_text(sums.taker_buy_volume),
+        sum_text(sums.taker_buy_notional),
     )
 
 
-def _text(units: int) -> str:
+def sum_text(units: int) -> str:
+    """An amount of :class:`CandleSums` as a decimal string."""
     return fixed(Decimal(units).scaleb(-SUM_DECIMALS, EXACT))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import lru_cache, partial
 from itertools import count
@@ -18,6 +18,7 @@ from matchengine.gateways.web.server.binance_weights import AddressWeights, Valu
 from matchengine.gateways.web.server.call import Call, random_name
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.server.connection import Backlog, WebConnection
+from matchengine.gateways.web.server.distant_past import DistantPast
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.server.order_session import OrderSession
@@ -60,6 +61,8 @@ class Settings(NamedTuple):
     local_status: Callable[[str], Awaitable[pb.InstrumentStatusResponse]] | None = None
     #: Where the flows of a venue record the marks and the sums of candles that they take from files.
     mark_directory: Path | None = None
+    #: By the exchange's symbols.  Only a backtest has any.
+    distant_pasts: Mapping[str, DistantPast] = {}
 
     @property
     def is_idempotent(self) -> bool:
