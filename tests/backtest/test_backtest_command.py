@@ -137,11 +137,11 @@ def test_ccxt_pro_gets_each_closed_candle_at_its_end_and_the_same_fills_again():
 
 
 def test_streams_follow_the_markets_seconds_and_neither_real_time_nor_requests():
-    run = run_bot("ticks_ccxt_pro.py", "ccxt", options=(CANDLES, "--until=2024-03-01T07:00:30"))
+    run = run_bot("ticks_ccxt_pro.py", "ccxt", options=(CANDLES, "--until=2024-03-01T07:00:35"))
     tickers, trades, books = (
         re.findall(rf"(?m)^{kind} (\S+) (\S+)", run.stderr) for kind in ("ticker", "trade", "book")
     )
-    seconds = [f"{START_S + second}.0" for second in range(1, 30)]
+    seconds = [f"{START_S + second}.0" for second in range(6, 35)]
     assert [second for second, _ in tickers][: len(seconds)] == seconds
     for second in seconds:
         assert dict(tickers)[second] == dict(trades)[second]
@@ -188,7 +188,48 @@ def test_a_futures_bot_pays_funding_and_is_liquidated():
 
 
 def test_each_kind_of_wait_takes_its_time(bots_python):
-    assert "20 waits took their time" in backtest(bots_python, BOTS / "every_wait.py").stderr
+    assert "21 waits took their time" in backtest(bots_python, BOTS / "every_wait.py").stderr
+
+
+def test_the_clock_keeps_what_a_real_one_guarantees():
+    run_text("""
+import math, multiprocessing
+def now_ms():
+    return time.time_ns() // 10**6
+threading.Thread(target=input, daemon=True).start()
+for _ in range(3):
+    assert float(json.loads(send("https://api.binance.com/api/v3/klines?symbol=BTCUSDT&interval=1m"))[-1][5]) > 0.1
+    assert now_ms() == json.loads(send("https://api.binance.com/api/v3/time"))["serverTime"] == now_ms() - 1
+    assert now_ms() == buy()["transactTime"] == now_ms() - 1
+    time.sleep(60)
+with multiprocessing.get_context("fork").Pool(1) as pool:
+    pool.map(buy, ["0.001", "0.002"])
+for _ in range(2):
+    time.sleep(math.ceil(time.time() / 600) * 600 - time.time())
+    assert now_ms() % 600_000 == 1
+    buy()
+""")
+    assert [int(fill["time"][14:16]) for fill in read_fills()] == [0, 1, 2, 3, 3, 10, 20]
+
+
+def test_an_orders_response_comes_before_its_events():
+    require_packages("websocket")
+    text = """
+import websocket
+key = json.loads(send("https://fapi.binance.com/fapi/v1/listenKey", "POST"))["listenKey"]
+stream = websocket.create_connection(f"wss://fstream.binance.com/private/ws/{key}", timeout=5)
+responses = []
+order = "fapi/v1/order?symbol=BTCUSDT&side=BUY&type=MARKET&quantity=0.01"
+threading.Timer(1, lambda: responses.append(signed(order, "POST", "fapi"))).start()
+assert json.loads(stream.recv())["o"]["i"] == responses[0]["orderId"]
+"""
+    run_text(text, options=(CANDLES, "--futures", "--past=5m"))
+
+
+def test_sqlite_and_files_follow_the_market_across_runs(bots_python):
+    Path("settings").touch()
+    run = backtest(bots_python, BOTS / "every_date.py", options=(*FOR_AN_HOUR, "--every=20m"))
+    assert re.findall("dates are right in run (.)", run.stderr) == ["0", "1", "2"]
 
 
 def test_python_binances_manager_of_threads_gets_every_candle():
@@ -218,8 +259,8 @@ while json.loads(send("https://api.binance.com/api/v3/time"))["serverTime"] < (b
 buy()
 """
     run_text(text)
-    # The response that tells of 07:01:30 takes a step too.
-    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:31"]
+    # The response that tells of 07:01:35 takes a step too.
+    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:36"]
 
 
 def test_time_stands_while_a_local_database_works():
@@ -280,10 +321,14 @@ def test_numpy_and_the_dates_of_files_follow_the_seed_and_the_market():
     text = """
 import numpy, pathlib, shutil
 print("drawn", numpy.random.rand(), numpy.random.default_rng().random())
+assert str(numpy.datetime64("now")) == "2024-03-01T07:00:05"
+assert str(numpy.datetime64("Now", "m")) == "2024-03-01T07:00"
+assert str(numpy.datetime64("today")) == time.strftime("%Y-%m-%d")
+assert type(numpy.datetime64(5, "s")) is numpy.dtype("M8").type is numpy.datetime64
 pathlib.Path("cache").write_text("old")
 assert time.time() == os.path.getmtime("cache")
 time.sleep(600)
-assert time.time() - pathlib.Path("cache").stat().st_mtime == 600
+assert round(time.time() - pathlib.Path("cache").stat().st_mtime, 3) == 600.001
 shutil.copy2("cache", "copy", follow_symlinks=False)
 """
     first, second = (re.findall("drawn .*", run_text(text).stderr) for _ in range(2))
@@ -297,7 +342,7 @@ assert time.ctime() == time.asctime() == time.ctime(time.time())
 queue.Queue().get(timeout=3)
 """
     run = run_text(text, exit_code=1)
-    assert re.search("Empty\n(.*%.*\n)?.*crashed.* 2024-03-01 08:11:23 UTC", run.stderr)
+    assert re.search("Empty\n(.*%.*\n)?.*crashed.* 2024-03-01 08:11:28 UTC", run.stderr)
 
 
 def test_a_thread_that_died_is_in_the_report():
@@ -357,7 +402,7 @@ except OSError:
     messages = [(each["time"][11:16], each["service"], each["text"][:5]) for each in report["messages"]]
     assert messages == [("07:00", "Telegram", "<b>up"), ("07:00", "Discord", "my ke"), ("07:01", "Slack", "down")]
     assert report["blocked"] == ["api.coingecko.com:443"]
-    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:30"]
+    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:35"]
     assert "&lt;b&gt;up" in all_output(run)
     assert token not in all_output(run)
 

@@ -2,11 +2,14 @@
 
 import subprocess
 import sys
+import threading
 
 import psutil
 import pytest
 
 from matchengine.backtest.children import Children
+from matchengine.bot_start.fence import fenced_thread
+from waiting import until
 
 #: Every process with threads passes through this state when it exits, and stays there for long on a busy computer.
 CHILD_WHOSE_FIRST_THREAD_ENDS = """
@@ -31,3 +34,29 @@ def test_a_child_has_not_ended_before_its_last_thread():
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as bot:
         assert bot.stdout.readline()
         assert Children().look_at(bot.pid) == (True, True)
+
+
+@pytest.mark.ci
+@pytest.mark.skipif(not psutil.LINUX, reason="only Linux has the fence")
+def test_a_child_that_waits_for_the_backtest_is_not_idle():
+    is_held, may_continue = threading.Event(), threading.Event()
+
+    def may_pass(call):
+        if call.data == b"held":
+            is_held.set()
+            may_continue.wait()
+        return True
+
+    child = "import os, socket; pair = socket.socketpair(); pair[0].send(b'held'); os.read(0, 1)"
+    children = Children()
+    with (
+        fenced_thread(may_pass, sys.executable) as fenced,
+        fenced.submit(subprocess.Popen, [sys.executable, "-c", BOT, child], stdin=subprocess.PIPE).result() as bot,
+    ):
+        try:
+            until(is_held.is_set, "the call at the fence")
+            assert all(children.look_at(bot.pid).can_run for _ in range(3))
+        finally:
+            may_continue.set()
+        until(lambda: not children.look_at(bot.pid).can_run, "an idle child")
+        assert children.look_at(bot.pid, [each.pid for each in psutil.Process(bot.pid).children()]).can_run

@@ -225,7 +225,7 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
 
     # Wine reports our own CPU time as that of any other process, so it cannot tell whether a child is at work.
     left_out = ("child_that_is_polled", "pools_of_processes_that_stay")
-    assert run_bot("every_wait.py", *left_out)["ending"] == "the bot has ended by itself"
+    assert run_bot("every_wait.py", "alarms", *left_out)["ending"] == "the bot has ended by itself"
     results = []
     for _ in range(2):
         assert run_bot("four_threads.py")["fills"] == 23 + 15  # a buy every 2 and every 3 of 45 minutes

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 from contextlib import suppress
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import psutil
+
+from matchengine.backtest.inside.link import ChildStatus
 
 #: The real time in which a process that works uses some CPU time, even where that is counted in ticks.
 _SAMPLE_S: Final = 0.05
@@ -19,19 +23,26 @@ class _Activity(NamedTuple):
 
 
 class Children:
-    """A child is idle if all its threads sleep, and it has used no CPU time since the last look."""
+    """A child is idle if all its threads sleep, none waits for us, and it has used no CPU time since the last look."""
 
     def __init__(self) -> None:
-        self._last: dict[int, _Activity] = {}
+        #: The descendants of each process that has some.
+        self._last: dict[int, dict[int, _Activity]] = {}
+        #: Whether there was a child on Windows, where one that the computer starves looks idle.
+        self.has_unwatched = False
 
-    def look_at(self, parent: int) -> tuple[bool, bool]:
-        """Whether the process has descendants, and whether one of them can run."""
+    def look_at(self, parent: int, served: Collection[int] = ()) -> ChildStatus:
+        """Of the descendants of a process.  The ``served`` processes are at work even asleep, as they wait for us."""
         found = _activities(parent)
-        can_run = found != self._last or any(each.is_runnable for each in found.values())
-        self._last = found
-        if found and can_run:
+        has_worked = found != self._last.pop(parent, None)
+        if not found:
+            return ChildStatus(has_children=False, can_run=False)
+        self._last[parent] = found
+        self.has_unwatched = psutil.WINDOWS
+        can_run = has_worked or any(each.is_runnable or pid in served for pid, each in found.items())
+        if can_run:
             time.sleep(_SAMPLE_S)
-        return bool(found), bool(found) and can_run
+        return ChildStatus(has_children=True, can_run=can_run)
 
 
 def _is_console_host(process: psutil.Process) -> bool:
@@ -49,8 +60,19 @@ def _thread_statuses(process: psutil.Process) -> set[str]:
     if psutil.LINUX:
         for thread in process.threads():
             with suppress(psutil.NoSuchProcess):
-                statuses.add(psutil.Process(thread.id).status())
+                task = psutil.Process(thread.id)
+                statuses.add(task.status())
+                # The status is read again, because the fence may have let the thread continue just now.
+                statuses.add(psutil.STATUS_RUNNING if _waits_for_fence(thread.id) else task.status())
     return statuses
+
+
+def _waits_for_fence(thread: int) -> bool:
+    """Such a thread sleeps for as long as a busy computer keeps our own thread from deciding its call."""
+    try:
+        return b"seccomp" in Path(f"/proc/{thread}/wchan").read_bytes()
+    except OSError:
+        return False
 
 
 def _activities(parent: int) -> dict[int, _Activity]:

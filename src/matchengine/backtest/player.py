@@ -12,7 +12,7 @@ from datetime import timedelta
 from typing import Final
 
 from matchengine.backtest.children import Children
-from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE
+from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE, Advanced, ChildStatus
 from matchengine.backtest.market import Market
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.stream_schedule import StreamSchedule
@@ -44,7 +44,9 @@ class Player:
         self._schedule = StreamSchedule(venue.candle_flows(), market.candle_ms, is_quick=market.is_quick)
         self._on_progress = on_progress
         self._links: set[asyncio.Task[object]] = set()
-        self._children = Children()
+        self.children = Children()
+        #: The processes that wait to hear about their own children.
+        self._asking: set[int] = set()
         #: The process that moves the market; 0 before its first advance.
         self._trading_process = 0
         #: Held during each step.
@@ -117,9 +119,9 @@ class Player:
 
     async def _answer(self, request: bytes, writer: asyncio.StreamWriter) -> None:
         kind, process, goal_ms = REQUEST.unpack(request)
-        response: tuple[int, int]
+        response: Advanced | ChildStatus
         if kind == CHILDREN:
-            response = await asyncio.to_thread(self._children.look_at, process)
+            response = await self._children_of(process)
         else:
             async with self._stepping:
                 if self._is_paused:
@@ -131,12 +133,19 @@ class Player:
         else:
             self._news.set()
 
-    async def _advance_for(self, process: int, goal_ms: int) -> tuple[int, int]:
+    async def _children_of(self, process: int) -> ChildStatus:
+        self._asking.add(process)
+        try:
+            return await asyncio.to_thread(self.children.look_at, process, {self._trading_process, *self._asking})
+        finally:
+            self._asking.discard(process)
+
+    async def _advance_for(self, process: int, goal_ms: int) -> Advanced:
         if self._trading_process not in (0, process):
             raise InputError(_SEVERAL_PROCESSES)
         self._trading_process = process
         streams = await self._step(goal_ms)
-        return self.now_ms, self._schedule.next_event_ms(streams, self.now_ms)
+        return Advanced(self.now_ms, self._schedule.next_event_ms(streams, self.now_ms))
 
     async def _step(self, goal_ms: int) -> set[str]:
         """Returns the streams that the bot follows."""

@@ -14,6 +14,7 @@ import queue
 import sched
 import select
 import selectors
+import signal
 import socket
 import subprocess
 import sys
@@ -167,7 +168,7 @@ def own_server():
             assert client.recv(1) == b"x"
 
 
-@takes(3 + 2 + 1)
+@takes(3 + 2 + 1 + 1)
 def polling_the_clock():
     due = time.time() + 3
     while time.time() < due:
@@ -175,9 +176,30 @@ def polling_the_clock():
     due = dt.datetime.now(dt.timezone.utc) + dt.timedelta(seconds=2)  # noqa: UP017 - Python 3.9
     while dt.datetime.now(due.tzinfo) < due:
         pass
-    timer = later(1, int)
+    timer = later(0.9, int)
     while timer.is_alive():
         time.sleep(0)
+    time.sleep(1)
+
+
+@takes(2 * (3 + 1) + 10 + 4)
+def alarms():
+    def give_up(*_):
+        time.sleep(1)
+        raise TimeoutError
+
+    signal.signal(signal.SIGALRM, give_up)
+    for wait in (lambda: time.sleep(60), threading.Event().wait):
+        assert (signal.alarm(9), signal.alarm(3)) == (0, 9)
+        with contextlib.suppress(TimeoutError):
+            wait()
+    rings = []
+    signal.signal(signal.SIGALRM, lambda *_: rings.append(1))
+    signal.setitimer(signal.ITIMER_REAL, 4, 5)
+    time.sleep(10)
+    assert len(rings) == 2
+    signal.pause()
+    assert signal.setitimer(signal.ITIMER_REAL, 0)[1] == 5
 
 
 @takes(0)
@@ -218,7 +240,9 @@ if __name__ == "__main__":
     chosen = [each for each in WAITS if each[0].__name__ not in sys.argv]
     for wait, seconds in chosen:
         print(wait.__name__)
+        time.sleep(1.999 - time.time() % 1)  # to a full second, where polling leads too
         began = time.time()
         wait()
-        assert time.time() - began == seconds, (wait.__name__, time.time() - began)
+        late_ms = round((time.time() - began - seconds) * 1000)
+        assert late_ms in (range(1, 10) if seconds else [0]), (wait.__name__, late_ms)
     print(len(chosen), "waits took their time")

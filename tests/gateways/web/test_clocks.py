@@ -6,6 +6,7 @@ import pytest
 
 from matchengine.gateways.web.server import clocks
 from matchengine.gateways.web.server.api_errors import ApiError
+from matchengine.gateways.web.server.binance_sockets import SPOT_STREAMS, SocketRules
 from matchengine.gateways.web.server.parameters import Parameters
 
 HOUR_MS = 3_600_000
@@ -37,6 +38,18 @@ def test_a_wrong_clock_gets_the_error_of_a_real_exchange(times, synchronizes, ad
     times.market_ms += advance_ms
     found = [verdict(times, times.machine_ms + offset_ms + error_ms) for error_ms in (-7000, -5000, 0, 1000, 4000)]
     assert found == ["old", "valid", "valid", "valid", "ahead"]
+
+
+def test_real_time_decides_nothing_for_stepped_clients(times):
+    times.clock.has_stepped_clients = True
+    told_ms = times.clock.server_time_ms()
+    times.machine_ms += 7000
+    assert verdict(times, told_ms) == "valid"
+    assert times.clock.limits_s() == told_ms / 1000
+    assert not SocketRules(times.clock, set(), SPOT_STREAMS).needs_pings()
+    times.machine_ms -= 7000
+    times.market_ms += 7000
+    assert verdict(times, told_ms) == "old"
 
 
 def test_the_markets_time_ages_from_when_it_was_last_told(times):

@@ -16,6 +16,10 @@ from .link import ClockSettings, Link
 _MAX_LAG_MS: Final = 3_600_000
 #: Programs take 0 for "long ago", as it is on a computer that has been running for a while.
 _UPTIME_MS: Final = 10**9
+#: No real wait ends on the dot.  A bot that sleeps until the full hour relies on that hour being over afterwards.
+_LATE_MS: Final = 1
+#: The time from a request to its response.  It is shorter than any wait, by which polling is told from sleeping.
+RESPONSE_MS: Final = 1
 
 
 class MarketClock:
@@ -29,6 +33,7 @@ class MarketClock:
         #: 0 while the bot follows no stream.
         self.next_event_ms = 0
         self.has_ended = False
+        self.before_move: Callable[[], None] = lambda: None
         #: Gets the milliseconds by which the clock has moved.
         self.on_moved: Callable[[int], None] = lambda _: None
         self.on_ended: Callable[[], None] = lambda: None
@@ -38,14 +43,15 @@ class MarketClock:
         return (self.now_ms - self._settings.start_ms + _UPTIME_MS) * 10**6
 
     def after(self, seconds: float) -> int:
-        """The time at which a wait ends.  It is rounded up to a millisecond, apart from the error of a float."""
+        """The time at which a wait ends.  Its duration is rounded up to a millisecond, apart from a float's error."""
         duration_ms = min(seconds * 1000, self._settings.end_ms)
-        return self.now_ms + max(1, math.ceil(duration_ms - 0.001))
+        return self.now_ms + max(1, math.ceil(duration_ms - 0.001)) + _LATE_MS
 
     def move_to(self, time_ms: int) -> None:
         """Move the bot's clock, but not beyond the end while the backtest lasts."""
         if not self.has_ended:
             time_ms = min(time_ms, self._settings.end_ms)
+        self.before_move()
         self.on_moved(time_ms - self.now_ms)
         self.now_ms = time_ms
         if time_ms >= min(self._settings.end_ms, self._venue_ms + _MAX_LAG_MS):
@@ -69,6 +75,7 @@ class MarketClock:
                 self.has_ended = True
                 self.on_ended()
                 return
-            self._venue_ms, self.next_event_ms = response
+            self._venue_ms = response.now_ms
+            self.next_event_ms = response.next_event_ms
             if self._venue_ms >= self.now_ms:
                 return

@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterable
 from importlib import import_module
 from typing import Any, Final
 
-from .clock import MarketClock
 from .traffic import POLL_IN, Inbox, Traffic, really_readable
 from .turns import Turns
 from .wrapping import Original, wrap
@@ -30,8 +29,7 @@ _LIST_EVENTS: Final = (1, 2, 4)
 class DescriptorWaits:
     """A wait for the venue or for another thread passes the turn on.  A wait for another program keeps it."""
 
-    def __init__(self, clock: MarketClock, traffic: Traffic, turns: Turns) -> None:
-        self._clock = clock
+    def __init__(self, traffic: Traffic, turns: Turns) -> None:
         self._traffic = traffic
         self._turns = turns
 
@@ -72,7 +70,7 @@ class DescriptorWaits:
                 inbox = self._traffic.inbox_of(connection)
                 if connection is not None and inbox is not None:
                     others = events.get(descriptor, 0) & ~read_event
-                    is_readable = inbox.is_readable(connection, self._clock.now_ms)
+                    is_readable = inbox.is_readable(connection)
                     events[descriptor] = others | read_event if is_readable else others
             return {descriptor: found for descriptor, found in events.items() if found}
 
@@ -143,7 +141,7 @@ class DescriptorWaits:
         inbox = self._traffic.inbox_of(connection)
         if inbox is None:
             return None
-        self._wait_on(connection, lambda: inbox.is_readable(connection, self._clock.now_ms))
+        self._wait_on(connection, lambda: inbox.is_readable(connection))
         return inbox if connection.fileno() >= 0 else None
 
     def _receive(self, receive: Original, connection: socket.socket, *arguments: Any, **options: Any) -> Any:

@@ -15,12 +15,15 @@ import warnings
 from _thread import start_new_thread
 from collections.abc import Callable
 from datetime import timedelta
+from functools import partial
 from importlib import import_module
-from typing import Any, Final
+from typing import Any
 
 from .clock import MarketClock
+from .console import SilentConsole
 from .descriptor_waits import DescriptorWaits
-from .file_times import install_file_times
+from .file_times import FileTimes
+from .library_clocks import set_numpy_clock, set_sqlite_clock
 from .link import LINK_VARIABLE, ClockSettings, Link
 from .polling import Polling
 from .private_names import wrap_process_starts
@@ -28,10 +31,8 @@ from .threads import Threads
 from .traffic import Traffic
 from .turns import Turns, never
 from .waits import install_waits
-from .watchdog import RefusedInput, Watchdog
+from .watchdog import Watchdog
 from .wrapping import Original, replace_everywhere, wrap
-
-_FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
 
 
 def install() -> None:
@@ -43,11 +44,9 @@ def install() -> None:
     traffic = Traffic(settings, clock, link, polling)
     turns = Turns(clock, link, traffic)
 
-    first_process = int(os.environ.setdefault(_FIRST_PROCESS_VARIABLE, str(os.getpid())))
-
     def on_read() -> None:
         # A worker that reads the clock for each row of its work must not move the market.
-        if not link.has_advanced and os.getpid() != first_process:
+        if link.is_worker():
             return
         if (until_ms := polling.after_read()) and turns.takes_turns():
             turns.wait_until(never, until_ms)
@@ -56,17 +55,18 @@ def install() -> None:
 
     # First, because each later import may make locks.
     install_waits(turns, on_read)
+    turns.alarm.install()
     Threads(clock, link, turns).install()
-    traffic.install()
-    DescriptorWaits(clock, traffic, turns).install()
+    traffic.install(turns.takes_turns)
+    DescriptorWaits(traffic, turns).install()
     _replace_clocks(clock, link, on_read)
-    _follow_processes(link, turns)
-    install_file_times(clock)
+    _follow_processes(clock, link, turns)
+    FileTimes(settings, clock, link).install()
     _seed_chance(settings.seed)
     _refuse_compiled_clients(link)
     if _has_no_input():
-        sys.stdin = io.TextIOWrapper(RefusedInput(link), encoding="utf-8")
-    _prepare_ending(clock, link, turns)
+        sys.stdin = io.TextIOWrapper(SilentConsole(link, turns), encoding="utf-8")
+    _prepare_ending(clock, turns)
     # Without `threading`, so that the bot does not find it among its own threads.
     start_new_thread(Watchdog(clock, link, traffic, turns, settings.timeout_s).run, ())
 
@@ -125,9 +125,12 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
     # time-machine leaves these two out.
     wrap(time, "ctime", lambda ctime, seconds=None: ctime(time.time() if seconds is None else seconds))
     wrap(time, "asctime", lambda asctime, moment=None: asctime(moment or time.localtime()))
+    after_import = import_module("matchengine_inside.hooks").after_import
+    after_import("sqlite3.dbapi2", partial(set_sqlite_clock, clock))
+    after_import("numpy", set_numpy_clock)
 
 
-def _follow_processes(link: Link, turns: Turns) -> None:
+def _follow_processes(clock: MarketClock, link: Link, turns: Turns) -> None:
     def start(original: Original, /, *arguments: Any, **options: Any) -> Any:
         started = original(*arguments, **options)
         link.note_child()
@@ -137,13 +140,19 @@ def _follow_processes(link: Link, turns: Turns) -> None:
         link.reset()
         turns.reset()
 
+    def tell_time() -> None:
+        if link.has_advanced:
+            clock.catch_up()
+
+    atexit.register(tell_time)
     wrap(subprocess.Popen, "__init__", start)
     wrap_process_starts(start)
     if sys.platform != "win32":
-        os.register_at_fork(after_in_parent=link.note_child, after_in_child=begin_as_child)
+        # A worker that found the venue behind its own clock would have to move the market for its first request.
+        os.register_at_fork(before=tell_time, after_in_parent=link.note_child, after_in_child=begin_as_child)
 
 
-def _prepare_ending(clock: MarketClock, link: Link, turns: Turns) -> None:
+def _prepare_ending(clock: MarketClock, turns: Turns) -> None:
     """At the end of the backtest, the bot gets Ctrl-C, which is no error."""
 
     def interrupt() -> None:
@@ -161,13 +170,8 @@ def _prepare_ending(clock: MarketClock, link: Link, turns: Turns) -> None:
         if not is_the_end(ignored.exc_type):
             show(ignored)
 
-    def tell_last_time() -> None:
-        if link.has_advanced:
-            clock.catch_up()
-
     clock.on_ended = interrupt
     # A shell lets its background jobs ignore Ctrl-C.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     wrap(sys, "excepthook", show_error)
     wrap(sys, "unraisablehook", show_ignored_error)
-    atexit.register(tell_last_time)

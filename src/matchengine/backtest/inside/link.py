@@ -1,9 +1,6 @@
 """The bot's connection to the backtest, over which it moves the market.
 
-A request has a kind, the id of its process and a time, and a response has two numbers.  For :data:`ADVANCE`, they are
-the time that the market has reached, and the time of the streams' next event, or 0 without streams.  For
-:data:`CHILDREN`, they say whether the process has children, and whether one of them can run.
-The backtest ends by closing the connection.
+A request has a kind, the id of its process and a time.  The backtest ends by closing the connection.
 """
 
 from __future__ import annotations
@@ -19,10 +16,27 @@ from typing import Final, NamedTuple, NoReturn
 
 #: The guard passes each variable that begins with MATCHENGINE_BOT on to all children.
 LINK_VARIABLE: Final = "MATCHENGINE_BOT_CLOCK"
+_FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
 REQUEST: Final = struct.Struct("!bqq")
 RESPONSE: Final = struct.Struct("!qq")
+#: A record of the ``starts_file``.
+START: Final = struct.Struct("!qq")
 ADVANCE: Final = 0
 CHILDREN: Final = 1
+
+
+class Advanced(NamedTuple):
+    """The response to :data:`ADVANCE`.  ``next_event_ms`` is 0 if the bot follows no stream."""
+
+    now_ms: int
+    next_event_ms: int
+
+
+class ChildStatus(NamedTuple):
+    """The response to :data:`CHILDREN`: whether the process has descendants, and whether one of them is at work."""
+
+    has_children: bool
+    can_run: bool
 
 
 class ClockSettings(NamedTuple):
@@ -37,6 +51,14 @@ class ClockSettings(NamedTuple):
     timeout_s: int
     refusal_file: str
     deaths_file: str
+    starts_file: str
+
+    def note_start(self) -> None:
+        """Record that a run of the bot begins, with the date that the computer gives a file now."""
+        path = Path(self.starts_file)
+        path.touch()
+        with path.open("ab") as file:
+            file.write(START.pack(path.stat().st_mtime_ns, self.start_ms))
 
 
 class Death(NamedTuple):
@@ -53,6 +75,7 @@ class Link:
 
     def __init__(self, settings: ClockSettings) -> None:
         self._settings = settings
+        self._first_process = int(os.environ.setdefault(_FIRST_PROCESS_VARIABLE, str(os.getpid())))
         self.reset()
 
     def reset(self) -> None:
@@ -64,12 +87,17 @@ class Link:
         self.has_advanced = False
         self.is_advancing = False
 
-    def advance(self, time_ms: int) -> tuple[int, int] | None:
+    def is_worker(self) -> bool:
+        """Whether the bot has started this process, and it has left the market's time to another one so far."""
+        return not self.has_advanced and os.getpid() != self._first_process
+
+    def advance(self, time_ms: int) -> Advanced | None:
         """The response of the backtest; None if the backtest has ended."""
         self.has_advanced = True
         self.is_advancing = True
         try:
-            return self._ask(ADVANCE, time_ms)
+            numbers = self._ask(ADVANCE, time_ms)
+            return Advanced(*numbers) if numbers else None
         finally:
             self.is_advancing = False
 
@@ -81,9 +109,10 @@ class Link:
         """Whether a child process is at work.  If one is, this takes a moment."""
         if not self._may_have_children:
             return False
-        has_children, can_run = self._ask(CHILDREN, 0) or (0, 0)
-        self._may_have_children = bool(has_children)
-        return bool(can_run)
+        numbers = self._ask(CHILDREN, 0) or (0, 0)
+        status = ChildStatus(*map(bool, numbers))
+        self._may_have_children = status.has_children
+        return status.can_run
 
     def _ask(self, kind: int, time_ms: int) -> tuple[int, int] | None:
         with self._lock:

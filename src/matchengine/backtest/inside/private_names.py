@@ -1,17 +1,25 @@
-"""All uses of private names of the standard library.  The nightly tests run them on Python 3.9 and 3.14."""
+"""All uses of private parts of Python and its library.  The nightly tests run them on Python 3.9 and 3.14."""
 # ruff: noqa: SLF001
 
 from __future__ import annotations
 
 import _thread
+import gc
+import os
+import pathlib
 import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
 from types import FrameType
+from typing import Any, Final
 
 from .wrapping import Original, wrap
+
+#: How many words lie between the head of a ``PyTypeObject`` and its ``tp_new``, and that slot's number in the C API.
+_WORDS_BEFORE_NEW: Final = 37
+_PY_TP_NEW: Final = 65
 
 
 def replace_locks(lock: type) -> None:
@@ -34,6 +42,35 @@ def wrap_process_starts(wrapper: Original) -> None:
     for module, name in (("_posixsubprocess", "fork_exec"), ("_winapi", "CreateProcess")):
         with suppress(ImportError):
             wrap(import_module(module), name, wrapper)
+
+
+def wrap_constructor(compiled: type, wrapper: Original) -> None:
+    """Wrap ``__new__`` of a compiled class, as CPython does when a class that is written in Python gets another one."""
+    import ctypes  # noqa: PLC0415 - most bots need not load it
+
+    def slot_of(kind: type) -> ctypes.c_void_p:
+        offset = object.__basicsize__ + _WORDS_BEFORE_NEW * ctypes.sizeof(ctypes.c_void_p)
+        return ctypes.c_void_p.from_address(id(kind) + offset)
+
+    def new(kind: type, /, *arguments: Any, **options: Any) -> Any:
+        return wrapper(lambda *own, **own_options: original(kind, own, own_options), *arguments, **options)
+
+    model = type("Model", (), {"__new__": new})
+    get_slot = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(("PyType_GetSlot", ctypes.pythonapi))
+    if slot_of(model).value != get_slot(model, _PY_TP_NEW):
+        sys.stderr.write(f"matchengine: warning: in this Python, {compiled.__name__} keeps the computer's time\n")
+        return
+    original = ctypes.PYFUNCTYPE(*[ctypes.py_object] * 4)(slot_of(compiled).value or 0)
+    [names] = gc.get_referents(vars(compiled))
+    names["__new__"] = staticmethod(new)
+    ctypes.pythonapi.PyType_Modified(ctypes.py_object(compiled))
+    slot_of(compiled).value = slot_of(model).value
+
+
+def renew_stat_of_pathlib() -> None:
+    """Before Python 3.11, ``pathlib`` keeps the ``os.stat`` that it found at its import."""
+    if accessor := vars(pathlib).get("_NormalAccessor"):
+        accessor.stat = os.stat
 
 
 def before_joining_threads(action: Callable[[], None]) -> None:

@@ -1,23 +1,24 @@
 """The bot's connections.
 
-Rules of this file.  A request to one of our servers takes no time, and nothing else happens meanwhile: its sender
-continues when the whole response, and the events that it has caused, are in this process.  So the venue gets requests
-in the order in which the bot sends them, and its speed decides nothing.  The bot then reads from a buffer.
+Rules of this file.  Nothing else happens while our servers handle a request: its sender continues when the whole
+response, and the events that it has caused, are in this process.  So the venue gets requests in the order in which the
+bot sends them, and its speed decides nothing.  A buffer shows the bot the response a little later, and then the events.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import select
 import socket
 import stat
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from importlib import import_module
 from select import select as real_select
 from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
-from .clock import MarketClock
+from .clock import RESPONSE_MS, MarketClock
 from .conversations import Conversation
 from .link import ClockSettings, Link
 from .polling import Polling
@@ -30,6 +31,8 @@ _MAX_UNREAD_BYTES: Final = 16 * 1024 * 1024
 #: The real time for which an event loop waits for another program's response, and then for each further part of it.
 _RESPONSE_S: Final = 10.0
 _REST_OF_RESPONSE_S: Final = 0.01
+#: A request for the server's time is no such read, because the bot compares the response with its own clock.
+_READ_THAT_MAY_LAG: Final = re.compile(rb"GET (?![^ ?]*/time[ ?])")
 _TLS_HANDSHAKE: Final = b"\x16\x03"
 _OTHER_TLS: Final = (
     "it speaks TLS to Binance or a chat service without Python's module ssl, as Twisted does. "
@@ -52,26 +55,28 @@ def really_readable(descriptors: list[int], timeout_s: float | None) -> list[int
 class Inbox:
     """What one of our servers has sent on a connection, and the bot has not read yet."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: MarketClock) -> None:
+        self._clock = clock
         self.conversation = Conversation()
         #: The market's time before which the bot sees nothing of it.
         self.due_ms = 0
         self._unread = bytearray()
         self._has_ended = False
 
-    def is_readable(self, connection: socket.socket, now_ms: int) -> bool:
+    def is_readable(self, connection: socket.socket) -> bool:
         """Whether :meth:`take` has something, if only the end of the connection."""
         while not self._has_ended and len(self._unread) < _MAX_UNREAD_BYTES:
             if not really_readable([connection.fileno()], 0):
                 break
             self._fetch(connection)
-        return now_ms >= self.due_ms and (self._has_ended or bool(self._unread))
+        is_due = self._clock.now_ms >= self.due_ms or self._clock.has_ended
+        return is_due and (self._has_ended or bool(self._unread))
 
-    def wait_for_responses(self, connection: socket.socket) -> None:
+    def wait_for_responses(self, connection: socket.socket, *, must_spin: bool) -> None:
         """Return when no request is in flight."""
         while self.conversation.in_flight and not self._has_ended:
-            really_readable([connection.fileno()], None)
-            self._fetch(connection)
+            if really_readable([connection.fileno()], 0 if must_spin else None):
+                self._fetch(connection)
 
     def _fetch(self, connection: socket.socket) -> None:
         try:
@@ -112,8 +117,9 @@ class Traffic:
         self._silent: set[int] = set()
         self.is_waiting_for_venue = False
 
-    def install(self) -> None:
-        """Watch all sockets from now on."""
+    def install(self, takes_turns: Callable[[], bool]) -> None:
+        """Watch all sockets from now on.  ``takes_turns`` tells whether the calling thread can move the time."""
+        self._takes_turns = takes_turns
         wrap(socket.socket, "__init__", self._create)
         wrap(socket.socket, "listen", self._listen)
         wrap(socket.socket, "connect", self._connect)
@@ -143,7 +149,7 @@ class Traffic:
             return connect(connection, address)
         # The venue closes a new connection that is silent during a long advance.
         self._clock.catch_up_for_read()
-        self._inboxes[connection] = Inbox()
+        self._inboxes[connection] = Inbox(self._clock)
         return connect(connection, address)
 
     def _connect_to_remote(self, connect: Original, connection: socket.socket, address: Any) -> Any:
@@ -172,7 +178,7 @@ class Traffic:
         data = bytes(data)
         if data.startswith(_TLS_HANDSHAKE):
             self._link.refuse(_OTHER_TLS)
-        if data.startswith(b"GET "):
+        if _READ_THAT_MAY_LAG.match(data):
             self._clock.catch_up_for_read()
         else:
             self._clock.catch_up()
@@ -186,16 +192,29 @@ class Traffic:
     def _wait_for_responses(self, connection: socket.socket, inbox: Inbox) -> None:
         self.is_waiting_for_venue = True
         try:
-            inbox.wait_for_responses(connection)
+            # A worker that slept here would look idle, and its parent would move the time.
+            inbox.wait_for_responses(connection, must_spin=self._link.is_worker())
         finally:
             self.is_waiting_for_venue = False
 
     def _conclude(self, request: bytes, inbox: Inbox) -> None:
-        delay_ms = inbox.conversation.delay_ms
-        inbox.due_ms = max(self._polling.after_request(request), self._clock.now_ms + delay_ms)
+        inbox.due_ms = self._clock.now_ms + inbox.conversation.delay_ms
+        # A worker must not move the time, and a signal's handler in the middle of a wait cannot.
+        takes_time = self._takes_turns() and not self._link.is_worker()
+        if takes_time:
+            inbox.due_ms = max(inbox.due_ms, self._polling.after_request(request))
         may_cause_events = inbox.conversation.is_websocket or not request.startswith(b"GET ")
         if may_cause_events and self._has_streams():
             self._clock.settle()
+            if takes_time:
+                self._delay_new_events(inbox)
+
+    def _delay_new_events(self, answered: Inbox) -> None:
+        """Many bots know the events of an order only by the id in its response, so that response comes first."""
+        for connection, inbox in list(self._inboxes.items()):
+            is_other_stream = inbox is not answered and inbox.conversation.is_websocket and connection.fileno() >= 0
+            if is_other_stream and really_readable([connection.fileno()], 0):
+                inbox.due_ms = max(inbox.due_ms, self._clock.now_ms + 2 * RESPONSE_MS)
 
     # --- for the turns ---------------------------------------------------------------------
 

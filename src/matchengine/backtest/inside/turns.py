@@ -15,6 +15,7 @@ from time import perf_counter as real_time
 from time import sleep as real_sleep
 from typing import Final
 
+from .alarms import Alarm
 from .clock import MarketClock
 from .link import Link
 from .traffic import Traffic
@@ -73,11 +74,14 @@ class Turns:
         self._clock = clock
         self._link = link
         self._traffic = traffic
+        self.alarm = Alarm(clock)
         self.reset()
 
     def reset(self) -> None:
         """Know only this thread, as the child of a fork must."""
         first = BotThread()
+        self._main_thread = first
+        self.alarm.set(0)
         #: The oldest first.
         self._threads = [first]
         self._by_ident = {get_ident(): first}
@@ -127,7 +131,9 @@ class Turns:
     def wait_until(self, is_over: Condition, deadline_ms: int | None) -> bool:
         """The same up to a time."""
         thread = self._own_thread()
-        if thread is not None:
+        if thread is self._main_thread:
+            self._wait_with_alarms(is_over, deadline_ms)
+        elif thread is not None:
             self._wait_in_turn(thread, is_over, deadline_ms)
         if thread is None or self._clock.has_ended:
             self._wait_in_real_time(is_over, deadline_ms)
@@ -153,6 +159,14 @@ class Turns:
         if thread is None or thread.is_over is not None or self._clock.has_ended:
             return None
         return thread
+
+    def _wait_with_alarms(self, is_over: Condition, deadline_ms: int | None) -> None:
+        """An alarm rings between two waits, so that its handler has the turn, and can trade and sleep."""
+        while True:
+            self._wait_in_turn(self._main_thread, lambda: self.alarm.is_due() or is_over(), deadline_ms)
+            if self._clock.has_ended or not self.alarm.is_due():
+                return
+            self.alarm.ring()
 
     def _wait_in_turn(self, thread: BotThread, is_over: Condition, deadline_ms: int | None) -> None:
         try:
@@ -223,6 +237,8 @@ class Turns:
             return False
         times = [each.deadline_ms for each in self._threads if each.deadline_ms is not None]
         times += self._traffic.due_times()
+        if self.alarm.due_ms is not None:
+            times.append(self.alarm.due_ms)
         if not times:
             return False
         self._clock.move_to(max(self._clock.now_ms, min(times)))

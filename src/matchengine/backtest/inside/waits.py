@@ -28,9 +28,13 @@ def install_waits(turns: Turns, on_poll: Callable[[], None]) -> None:
             turns.yield_turn()
             on_poll()
 
+    def pause(_original: object) -> None:
+        rings = turns.alarm.rings
+        turns.wait(lambda: turns.alarm.rings > rings)
+
     replace_everywhere(time.sleep, sleep)
     if hasattr(signal, "pause"):
-        wrap(signal, "pause", lambda _: turns.wait(never))
+        wrap(signal, "pause", pause)
     Lock.turns = turns
     SimpleQueue.turns = turns
     replace_locks(Lock)

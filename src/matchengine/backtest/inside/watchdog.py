@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import io
 import os
 import sys
 import threading
 from pathlib import Path
 from time import process_time
 from time import sleep as real_sleep
-from typing import Final, NoReturn
+from typing import Final
 
 from .clock import MarketClock
 from .link import Link
@@ -58,7 +57,9 @@ class Watchdog:
         self._blocked_s = self._blocked_s + _POLL_S if is_blocked else 0
         if self._blocked_s >= _BLOCKED_S:
             self._blocked_s = 0
-            self._turns.take_turn_away()
+            # Otherwise the speed of a child would decide the order of the threads.
+            if not self._link.can_child_run():
+                self._turns.take_turn_away()
 
     def _judge_standstill(self) -> None:
         progress = (self._clock.now_ms, len(sys.modules))
@@ -96,19 +97,4 @@ class Watchdog:
         return (
             "None of them waits for a time or for a stream with events, or else a child process is still at work. "
             "Look for an error in the bot's output above, or raise --timeout for the child."
-        )
-
-
-class RefusedInput(io.FileIO):
-    """The bot's standard input."""
-
-    def __init__(self, link: Link) -> None:
-        super().__init__(os.devnull)
-        self._link = link
-
-    def read(self, _size: int | None = -1, /) -> NoReturn:
-        """End the bot."""
-        self._link.refuse(
-            f"it reads its standard input, where nobody answers:\n{places_of([threading.get_ident()])}\n"
-            "Give it the answer in an argument, a file or an environment variable."
         )

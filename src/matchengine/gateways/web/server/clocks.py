@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
-from matchengine.gateways.web.server.numbers import milliseconds
+from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.gateways.web.server.signatures import MAX_AHEAD_MS, MAX_WINDOW_MS, require_recent
 from matchengine.util import real_time
@@ -34,6 +34,8 @@ class GatewayClock:
 
     #: After an interruption, the candles that have ended in this time are still told.
     most_late_ms = 100_000
+    #: Whether the clients' time stands and moves with the market's, as in a backtest.  Real time then decides nothing.
+    has_stepped_clients = False
 
     def now_ms(self) -> int:
         """The market's time."""
@@ -109,6 +111,8 @@ class MovableClock(GatewayClock):
     def server_time_ms(self) -> int:
         """See :class:`GatewayClock`."""
         self._times_told += 1
+        if self.has_stepped_clients:
+            return self.now_ms()
         now_ms = self._last_told_ms = self.now_ms()
         offsets = self._offsets_ms
         offset = now_ms - _machine_ms()
@@ -121,6 +125,8 @@ class MovableClock(GatewayClock):
 
     def limits_s(self) -> float:
         """See :class:`GatewayClock`.  It follows the market's time, but is never slower than real time: bots wait."""
+        if self.has_stepped_clients:
+            return self.now_ms() / 1000
         return self.now_ms() / 1000 + (real_time.monotonic() - self._started_s) * max(0, 1 - self._speed)
 
     def end_in_market_ms(self, end_ms: int) -> int:
@@ -136,7 +142,9 @@ class MovableClock(GatewayClock):
         clocks_ms = self._clocks_around(signed_ms)
         for clock_ms in sorted(clocks_ms):
             with suppress(ApiError):
-                return require_recent(parameters, signed_ns, clock_ms)
+                left_ns = require_recent(parameters, signed_ns, clock_ms)
+                # The rest of a window passes in real time, in which a stepped client's request does not age.
+                return MAX_WINDOW_MS * NS_IN_MS if self.has_stepped_clients else left_ns
         return require_recent(parameters, signed_ns, min(clocks_ms, key=lambda clock_ms: abs(clock_ms - signed_ms)))
 
     def _clocks_around(self, signed_ms: int) -> list[int]:

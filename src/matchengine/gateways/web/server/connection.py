@@ -256,7 +256,7 @@ class WebConnection(ABC):
                 end_if_too_old()
                 if rules.is_pong_overdue():
                     self.close("Pong timeout", POLICY_VIOLATION)
-                elif transport := self._open_transport():
+                elif rules.needs_pings() and (transport := self._open_transport()):
                     payload = rules.next_ping()
                     transport.write(pack("!BB", _PING, len(payload)) + payload)
         finally:
