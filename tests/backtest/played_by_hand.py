@@ -41,8 +41,8 @@ class Hand:
         self.venue = venue
         self._prefix = "/fapi/v1/" if market.file.contract_asset else "/api/v3/"
         self._now_ms = market.start_ms
-        self._demands = Demands(market, lambda: self._now_ms)
-        venue.tell_requests(self._demands.note_request)
+        self.demands = Demands(market, lambda: self._now_ms)
+        venue.tell_requests(self.demands.note_request)
 
     def wait(self, **duration):
         self._now_ms = as_ms(self.venue.advance(**duration))
@@ -61,12 +61,14 @@ class Hand:
         kind = {"type": "LIMIT", "timeInForce": "GTC", "price": price} if price else {"type": "MARKET"}
         return self.send("POST", "order", symbol=symbol, side=side, quantity=quantity, **kind | terms)
 
-    def report(self, *, has_ended_early=False, blocked=()):
-        conduct = Conduct(Connections(blocked=blocked), [], [], 0, [], [])
+    def report(self, *, has_ended_early=False, blocked=(), listening=(), **circumstances):
+        conduct = Conduct(Connections(blocked=blocked, listening=listening), [], [], 0, [], [])
         began = as_datetime(self.market.start_ms)
         played = self.venue.played_candles()
         results = collect(self.venue, "alice", began=began, ending="the end", conduct=conduct, played=played)
-        doubts = find_doubts(results, Circumstances(self.market, self._demands, has_ended_early, self.venue.troubles))
+        doubts = find_doubts(
+            results, Circumstances(self.market, self.demands, has_ended_early, self.venue.troubles, **circumstances)
+        )
         return Report(results, doubts, inputs_of(results, self.market, ["python", "bot.py"], 1, 0))
 
 

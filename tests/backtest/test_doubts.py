@@ -72,18 +72,121 @@ def test_a_spread_that_shows_only_in_the_closes(applies):
 
 
 @pytest.mark.parametrize(
-    ("seconds", "other", "doubts"),
-    [(20, "traded", {"several_markets": 2}), (20, "read", {"several_markets": 1}), (20, "", {}), (0, "traded", {})],
+    ("seconds", "other", "dip", "doubts"),
+    [
+        (20, "traded", 1000, {"several_markets": 2}),
+        (20, "read", 1000, {"several_markets": 1}),
+        (20, "traded", 10, {}),
+        (20, "", 1000, {}),
+        (0, "traded", 1000, {}),
+    ],
 )
-def test_several_markets_inside_one_candle(seconds, other, doubts):
-    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), write_candles("ETHUSDT.csv", [STILL] * 5)) as run:
+def test_several_markets_inside_one_candle(seconds, other, dip, doubts):
+    rows = [STILL] * 2 + [(60_000, 60_000, 60_000 - dip, 60_000, 10)] + [STILL] * 2
+    with backtest(write_candles("BTCUSDT.csv", rows), write_candles("ETHUSDT.csv", rows)) as run:
         run.wait(seconds=seconds)
         if other == "traded":
             run.order("BUY", "0.01", symbol="ETHUSDT")
         elif other == "read":
             run.read("ticker/bookTicker")
         run.order("BUY", "0.01")
+        run.wait(seconds=60 - seconds)
+        assert counts(run.report()) == {}, "so far it is a savings plan"
+        run.order("SELL", "0.009")
         assert counts(run.report()) == doubts
+
+
+@pytest.mark.parametrize("is_futures", [False, True])
+@pytest.mark.parametrize(
+    ("candle", "exit_price", "amounts"),
+    [
+        ((59_410, 61_000, 59_000, 61_000), 59_400, ["108"]),
+        ((60_590, 61_000, 59_000, 59_000), 60_600, ["108"]),
+        ((60_000, 61_000, 59_500, 60_000), 60_600, []),
+        ((60_610, 61_000, 59_000, 59_000), 60_600, []),
+    ],
+    ids=["stop first", "target first", "only the target", "target at the open"],
+)
+def test_a_candle_that_reaches_a_stop_and_its_target(is_futures, candle, exit_price, amounts):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 3 + [(*candle, 50), STILL]), is_futures=is_futures) as run:
+        sell = {"symbol": "BTCUSDT", "side": "SELL"}
+        if is_futures:
+            run.order("BUY", "0.09")
+            closing = sell | {"algoType": "CONDITIONAL", "closePosition": "true"}
+            run.send("POST", "algoOrder", type="STOP_MARKET", triggerPrice=59_400, **closing)
+            run.send("POST", "algoOrder", type="TAKE_PROFIT_MARKET", triggerPrice=60_600, **closing)
+        else:
+            run.order("BUY", "0.1")
+            target = {"aboveType": "LIMIT_MAKER", "abovePrice": 60_600}
+            stop = {"belowType": "STOP_LOSS", "belowStopPrice": 59_400}
+            run.send("POST", "orderList/oco", quantity="0.09", **sell, **target, **stop)
+        run.wait(minutes=2)
+        report = run.report()
+    assert abs(report.results.fills[-1].price - exit_price) < 20
+    assert [(each["kind"], each["amount"]) for each in as_json(report)["doubts"]] == [
+        ("stop_or_target", amount) for amount in amounts
+    ]
+
+
+def test_the_real_move_after_an_early_fill_is_no_doubt():
+    rows = [STILL] * 2 + [(60_000, 61_000, 60_000, 61_000, 10)] + [STILL] * 2
+    with backtest(write_candles("BTCUSDT.csv", rows), write_candles("ETHUSDT.csv", rows)) as run:
+        run.wait(seconds=5)
+        run.read("ticker/price")
+        run.order("BUY", "0.1")
+        run.wait(seconds=55)
+        run.order("SELL", "0.09")
+        assert counts(run.report()) == {}
+
+
+def test_a_spike_of_volume_that_the_open_candle_hides():
+    rows = [STILL] * 22 + [(*STILL[:4], 100)] * 4 + [STILL]
+    with backtest(write_candles("BTCUSDT.csv", rows, minutes=15), past_s=21 * 900) as run:
+
+        def doubts_after_look(minute, interval="15m", **terms):
+            run.wait(minutes=minute)
+            run.read("klines", symbol="BTCUSDT", interval=interval, limit=2, **terms)
+            run.wait(minutes=15 - minute)
+            return counts(run.report())
+
+        assert doubts_after_look(14) == {}, "there is no spike yet"
+        assert doubts_after_look(1) == {}
+        assert doubts_after_look(14, "1h") == {}
+        assert doubts_after_look(14, endTime=FIRST_MS + HOUR_MS) == {}
+        assert doubts_after_look(14) == {"open_volume": 1}
+        run.demands.note_streams(["btcusdt@kline_15m"])
+        assert counts(run.report()) == {"open_volume": 4}
+
+
+@pytest.mark.parametrize("has_marks", [False, True])
+def test_made_up_signals_of_a_contract(has_marks):
+    candles = write_candles("BTCUSDT.csv", [STILL] * 5)
+    with backtest(candles, is_futures=True, marks=[candles] * has_marks) as run:
+        for route in "premiumIndex", "openInterest", "depth":
+            run.read(route, symbol="BTCUSDT")
+        assert {*counts(run.report())} == {"funding", "open_interest", "depth", "index" if has_marks else "marks"}
+
+
+def test_an_amount_that_is_small_beside_the_result_is_no_doubt():
+    rows = [STILL] * 9 + [(60_000, 61_000, 60_000, 61_000, 10)] * 2
+    with backtest(write_candles("BTCUSDT.csv", rows, minutes=60), past_s=7 * 3600, is_futures=True) as run:
+        run.order("BUY", "0.1")
+        run.wait(hours=2)
+        assert [(each.kind, each.amount) for each in run.report().doubts] == [("funding", Decimal("0.6"))]
+        run.wait(minutes=59)
+        assert counts(run.report()) == {}
+
+
+def test_a_bot_that_listens_and_never_trades():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5)) as run:
+        assert counts(run.report(listening=[8080])) == {"webhooks": 1}
+        run.order("BUY", "0.01")
+        assert counts(run.report(listening=[8080])) == {}
+
+
+def test_children_that_may_have_looked_idle():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5)) as run:
+        assert counts(run.report(has_unwatched_children=True)) == {"children": 1}
 
 
 @pytest.mark.parametrize(
@@ -104,13 +207,16 @@ def test_gains_from_inside_a_candle_until_its_close(seconds, side, candles, doub
         assert counts(run.report()) == doubts
 
 
-def test_a_single_round_trip_inside_a_candle():
-    with backtest(write_candles("BTCUSDT.csv", [STILL] * 2 + [(60_000, 61_000, 60_000, 61_000, 10)] * 2)) as run:
+@pytest.mark.parametrize(("first", "close", "word"), [(60_000, 61_000, "better"), (61_000, 60_000, "worse")])
+def test_a_single_round_trip_inside_a_candle(first, close, word):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 2 + [(first, 61_000, 60_000, close, 10)] * 2)) as run:
         run.wait(seconds=1)
         run.order("BUY", "0.1")
         run.wait(seconds=55)
         run.order("SELL", "0.09")
-        assert counts(run.report()) == {"inside_candle": 2}
+        report = run.report()
+    assert counts(report) == {"inside_candle": 2}
+    assert f"{report.doubts[0].amount:.2f} USDT {word}" in report.doubts[0].text
 
 
 def test_requests_beyond_the_files():

@@ -11,9 +11,11 @@ from typing import Final
 from matchengine.backtest.market import Market, Timeline
 from matchengine.embedded.request_log import SentRequest
 from matchengine.flows.candle_flow import offset_of
+from matchengine.flows.candle_path import CLOSE
 from matchengine.gateways.web.market.candles import DAY_MS, INTERVALS, interval_start
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS
 
+_MINUTE_MS: Final = 60_000
 _HOUR_MS: Final = 3_600_000
 
 
@@ -22,18 +24,27 @@ class Subject(Enum):
 
     CANDLES = auto()
     PRICES = auto()
+    VOLUME = auto()
     TRADES = auto()
+    DEPTH = auto()
     MARKS = auto()
+    INDEX = auto()
     FUNDING = auto()
+    OPEN_INTEREST = auto()
 
 
 #: By a part of the operation or of the stream's name, in lower case.  The first that fits counts.
-_SUBJECTS: Final = {
-    "markprice": Subject.MARKS,
-    "fundingrate": Subject.FUNDING,
-    "kline": Subject.CANDLES,
-    **dict.fromkeys(("/trades", "aggtrade", "historicaltrades", "trades.", "@trade"), Subject.TRADES),
-    **dict.fromkeys(("ticker", "depth", "avgprice", "premiumindex"), Subject.PRICES),
+_SUBJECTS: Final[dict[str, tuple[Subject, ...]]] = {
+    "markpriceklines": (Subject.MARKS,),
+    "indexpriceklines": (Subject.MARKS, Subject.INDEX),
+    **dict.fromkeys(("markprice", "premiumindex"), (Subject.MARKS, Subject.INDEX, Subject.FUNDING)),
+    **dict.fromkeys(("fundingrate", "fundinginfo"), (Subject.FUNDING,)),
+    "openinterest": (Subject.OPEN_INTEREST,),
+    "kline": (Subject.CANDLES, Subject.VOLUME),
+    **dict.fromkeys(("/trades", "aggtrade", "historicaltrades", "trades.", "@trade"), (Subject.TRADES,)),
+    "depth": (Subject.DEPTH,),
+    **dict.fromkeys(("ticker/price", "ticker.price", "bookticker", "ticker.book", "avgprice"), (Subject.PRICES,)),
+    "ticker": (Subject.PRICES, Subject.VOLUME),
 }
 
 
@@ -60,6 +71,10 @@ class Demands:
         self.followed: set[str] = set()
         #: For each market, the starts of the candles inside which it was read.  Empty if only one market is played.
         self.read_inside = defaultdict[str, set[int]](set)
+        #: By market and interval: for the start of a candle of the files, how long after it the bot last read it.
+        self._last_looks_ms = defaultdict[tuple[str, str], dict[int, int]](dict)
+        #: The markets and intervals of the streams of candles.
+        self._candle_streams: set[tuple[str, str]] = set()
         #: The markets for which the bot has looked up where the history begins.
         self._probed: set[str] = set()
 
@@ -71,29 +86,45 @@ class Demands:
         named = terms.get("symbol") or terms.get("pair", "")
         if terms.get("workingType") == "MARK_PRICE":
             self.counts[named, Subject.MARKS] += 1
-        if (subject := _subject_of(request.operation)) is None:
+        if not (subjects := subjects_of(request.operation)):
             return
         now_ms = self._now_ms()
         for symbol, timeline in self._timelines(named):
-            self.counts[symbol, subject] += 1
+            self.counts.update((symbol, subject) for subject in subjects)
             if len(self._market.timelines) > 1 and is_inside_candle(now_ms, timeline):
                 self.read_inside[symbol].add(interval_start(timeline.interval, now_ms))
             if terms.get("interval") in INTERVALS:
                 self._note_interval(symbol, terms["interval"])
                 self._note_reach(symbol, terms, now_ms)
+                if Subject.CANDLES in subjects and _reaches_open_candle(terms, now_ms):
+                    start_ms = interval_start(timeline.interval, now_ms)
+                    self._last_looks_ms[symbol, terms["interval"]][start_ms] = now_ms - start_ms
 
     def note_streams(self, names: Iterable[str]) -> None:
         """Count the streams of the whole run."""
         for name in names:
-            if (subject := _subject_of(name)) is None:
+            if not (subjects := subjects_of(name)):
                 continue
             named = "" if name.startswith("!") else name.partition("@")[0].partition("_")[0].upper()
             interval = name.partition("line_")[2].partition("@")[0]
             for symbol, _ in self._timelines(named):
                 self.followed.add(symbol)
-                self.counts[symbol, subject] += 1
+                self.counts.update((symbol, subject) for subject in subjects)
                 if interval in INTERVALS:
                     self._note_interval(symbol, interval)
+                    self._candle_streams.add((symbol, interval))
+
+    def watched_intervals(self, symbol: str) -> set[str]:
+        """The intervals in which the bot has read a market's open candle."""
+        return {interval for named, interval in (*self._last_looks_ms, *self._candle_streams) if named == symbol}
+
+    def unseen_ms(self, symbol: str, interval: str, start_ms: int) -> int:
+        """For how much of a candle of the files the bot has asked without getting the real volume."""
+        length_ms = INTERVALS[self._market.timelines[symbol].interval]
+        look_ms = self._last_looks_ms[symbol, interval].get(start_ms, 0)
+        has_seen_close = (symbol, interval) in self._candle_streams or look_ms >= offset_of(CLOSE, length_ms)
+        # The close brings the whole volume, and a delay of less than a minute is not worth a doubt.
+        return max(0, length_ms - _MINUTE_MS) if has_seen_close else look_ms
 
     def _timelines(self, named: str) -> list[tuple[str, Timeline]]:
         """Of the market that a request names, or of all if it names none."""
@@ -124,17 +155,32 @@ class Demands:
         return f"{-(-self.needed_past_ms // unit_ms)}{unit}"
 
 
-def _subject_of(name: str) -> Subject | None:
+def subjects_of(name: str) -> tuple[Subject, ...]:
+    """What an operation or a stream tells about the market."""
     name = name.lower()
-    return next((subject for part, subject in _SUBJECTS.items() if part in name), None)
+    return next((subjects for part, subjects in _SUBJECTS.items() if part in name), ())
+
+
+def usual_length_ms(interval: str) -> int:
+    """The length of a candle, with 30 days for a month."""
+    return INTERVALS[interval] or 30 * DAY_MS
+
+
+def _number(terms: dict[str, str], name: str, default: int) -> int:
+    return int(terms[name]) if terms.get(name, "").isdecimal() else default
+
+
+def _span_ms(terms: dict[str, str]) -> int:
+    """The time from the first to the last candle of a full response."""
+    return (_number(terms, "limit", DEFAULT_ROWS) - 1) * usual_length_ms(terms["interval"])
 
 
 def _earliest_ms(terms: dict[str, str], now_ms: int) -> int:
     """A time in the first candle that a request asks for."""
+    until_ms = min(_number(terms, "endTime", now_ms), now_ms)
+    return _number(terms, "startTime", max(0, until_ms - _span_ms(terms)))
 
-    def number(name: str, default: int) -> int:
-        return int(terms[name]) if terms.get(name, "").isdecimal() else default
 
-    length_ms = INTERVALS[terms["interval"]] or 30 * DAY_MS
-    until_ms = min(number("endTime", now_ms), now_ms)
-    return number("startTime", max(0, until_ms - (number("limit", DEFAULT_ROWS) - 1) * length_ms))
+def _reaches_open_candle(terms: dict[str, str], now_ms: int) -> bool:
+    latest_ms = min(_number(terms, "endTime", now_ms), _earliest_ms(terms, now_ms) + _span_ms(terms))
+    return latest_ms >= interval_start(terms["interval"], now_ms)

@@ -1,14 +1,14 @@
 """What the result of one backtest rests on, beyond its files.
 
 Rules of this file.  A doubt appears only where this run has met it: a warning on every report would be none.  Each has
-a count, and a remedy.
+a count, and a remedy.  A doubt that has a size in money appears only if that size matters to the result.
 """
 
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
-from collections import defaultdict
+from bisect import bisect_left, bisect_right
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from decimal import Decimal
@@ -18,11 +18,13 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from matchengine.backtest.demands import Demands, Subject, is_inside_candle
+from matchengine.backtest.demands import Demands, Subject, is_inside_candle, usual_length_ms
+from matchengine.backtest.exits import find_races
 from matchengine.backtest.market import Market
 from matchengine.backtest.price_history import PriceHistory
 from matchengine.backtest.results import Results, count_liquidations
 from matchengine.backtest.times import as_datetime, as_ms, minute
+from matchengine.backtest.valuation import DECIMALS
 from matchengine.embedded.records import Fill, FuturesFill
 from matchengine.flows.candle_file import FileCandle
 from matchengine.flows.funding_file import USUAL_PERIOD_MS
@@ -39,9 +41,16 @@ _BOUNCE_CORRELATION: Final = -0.1
 _BOUNCE_ERRORS: Final = 3
 #: The estimate has the candles of the run, and this many on either side, so that a short run has enough.
 _BOUNCE_MARGIN: Final = 500
-#: Gains inside candles are told from this many fills on, if they exceed this share of the result.
+#: Gains inside candles are told from this many fills on.
 _MIN_FILLS_INSIDE: Final = 10
-_MATERIAL_SHARE: Final = Decimal("0.1")
+#: A gain of more than this many standard errors is no luck.
+_LUCK_ERRORS: Final = 3
+#: An amount matters if it exceeds either of these shares.
+_SHARE_OF_RESULT: Final = Decimal("0.1")
+_SHARE_OF_FUNDS: Final = Decimal("0.01")
+#: A spike has more than this many times the mean volume of the recent candles.
+_SPIKE_FACTOR: Final = 3
+_RECENT_CANDLES: Final = 20
 _MAX_NAMED: Final = 5
 _OWN_RULES: Final = "Use a venue file with Binance's exchange_info"
 
@@ -54,6 +63,8 @@ class Doubt(msgspec.Struct, frozen=True):
     text: str
     remedy: str
     share: Decimal | None = None
+    #: How much of the result is in doubt, in the report's currency; None if that cannot be told.
+    amount: Decimal | None = None
 
 
 class Circumstances(NamedTuple):
@@ -64,6 +75,8 @@ class Circumstances(NamedTuple):
     has_ended_early: bool
     #: What the flows have reported while they played.
     troubles: Sequence[str]
+    #: The bot had child processes on a system that does not tell whether they wait for the CPU.
+    has_unwatched_children: bool = False
 
 
 class _FileFill(NamedTuple):
@@ -83,7 +96,11 @@ class _FileFill(NamedTuple):
 def find_doubts(results: Results, circumstances: Circumstances) -> list[Doubt]:
     """All that apply: those about the run, the fills, the bot's requests, and our assumptions."""
     run = _Run(results, circumstances)
-    return [*run.about_ending(), *run.about_fills(), *run.about_requests(), *run.about_assumptions()]
+    found = [*run.about_ending(), *run.about_fills(), *run.about_requests(), *run.about_assumptions()]
+    funds = results.equity[0].value
+    profit = results.equity[-1].value - funds
+    negligible = min(_SHARE_OF_RESULT * abs(profit), _SHARE_OF_FUNDS * funds)
+    return [each for each in found if each.amount is None or each.amount > negligible]
 
 
 class _Run:
@@ -113,13 +130,19 @@ class _Run:
         turnover = total(ZERO, *self._results.turnover)
         return total(ZERO, *(each.value for each in fills)) / turnover if turnover else ZERO
 
-    def _of_fills(self, kind: str, fills: Sequence[_FileFill], what: str, remedy: str) -> Iterator[Doubt]:
+    def _money(self, amount: Decimal) -> str:
+        digits = f"{amount:,.2f}" if amount >= 1 else short(round(Decimal(f"{amount:.2g}"), DECIMALS))
+        return f"{digits} {self._results.currency}"
+
+    def _of_fills(
+        self, kind: str, fills: Sequence[_FileFill], what: str, remedy: str, amount: Decimal | None = None
+    ) -> Iterator[Doubt]:
         if not fills:
             return
         share = self._share_of(fills)
         names = _listed(each.fill.symbol for each in fills)
         text = f"{_counted(len(fills), 'fill')} in {names} ({_percent(share)} of the turnover) {what}."
-        yield Doubt(kind, len(fills), text, remedy, share)
+        yield Doubt(kind, len(fills), text, remedy, share, amount)
 
     # --- the run ---------------------------------------------------------------------------
 
@@ -144,6 +167,19 @@ class _Run:
             text = f"The bot could ask {_counted(len(allowed), 'host')} that may know later prices: {_listed(allowed)}."
             remedy = "Give it only what was known at the time, in a local file."
             yield Doubt("allowed", len(allowed), text, remedy)
+        has_traded = bool(results.fills or results.open_orders)
+        if (ports := results.connections.listening) and not has_traded:
+            text = (
+                f"The bot listened at port {_listed(map(str, ports))}, and had no fill. A backtest sends no webhooks."
+            )
+            remedy = "If it trades on alerts, let it compute them from candles, or test it in real time."
+            yield Doubt("webhooks", len(ports), text, remedy)
+        if self._circumstances.has_unwatched_children:
+            text = (
+                "The bot had child processes. On Windows, a child that waits for the CPU looks idle, so on a busy "
+                "computer the market may have moved on without it."
+            )
+            yield Doubt("children", 1, text, "Repeat the run on an idle computer, or on Linux or macOS.")
         for trouble in self._circumstances.troubles:
             text = f"The market did not follow its files: {trouble}."
             yield Doubt("market", 1, text, "Check the market's rules in a venue file.")
@@ -175,38 +211,77 @@ class _Run:
             margin = _BOUNCE_MARGIN * timedelta(milliseconds=history.length_ms)
             candles = history.ending_between(self._results.began - margin, self._results.ended + margin)
             if takers and (spread := _hidden_spread(candles)):
+                cost = total(*(each.value for each in takers)) * Decimal(spread) / 2
                 yield from self._of_fills(
                     "spread",
                     takers,
                     f"crossed our narrow spread, but the closes bounce as if the real one were about {spread:.2%}",
-                    "Subtract half of that from each fill, or trade a more liquid market.",
+                    f"Subtract {self._money(cost)} from the result, or trade a more liquid market.",
+                    cost,
                 )
-        inside = [each for each in fills if self._is_inside(each)]
-        yield from self._of_fills(
-            "several_markets",
-            self._beside_other_markets(inside),
-            "came inside a candle in which the bot also traded or read another market. The paths of two markets "
-            "inside a candle are unrelated, so any spread or arbitrage between them is made up",
-            "Use shorter candles, or act only when a candle opens. Another --seed does not help.",
-        )
-        yield from self._about_paths(inside)
+        yield from self._about_races()
+        yield from self._about_paths()
 
-    def _about_paths(self, inside: Sequence[_FileFill]) -> Iterator[Doubt]:
+    def _about_races(self) -> Iterator[Doubt]:
+        candles: list[tuple[int, str]] = []
+        stake = ZERO
+        for history in self._histories:
+            fills = [each for each in self._fills if each.history is history]
+            for race in find_races(self._results.exits, history):
+                # The last fill tells what the quote asset was worth in the report's currency.
+                last = fills[bisect_right(fills, race.time_ms, lo=1, key=lambda each: as_ms(each.fill.time)) - 1]
+                stake += race.stake * last.value / (last.fill.price * last.fill.quantity)
+                candles.append((interval_start(history.played.file.interval, race.time_ms), history.market.name))
+        yield from _of_candles(
+            "stop_or_target",
+            candles,
+            f"reached both a stop and its target. A made-up path chose one, with {self._money(stake)} at stake",
+            "Use shorter candles, or compare several values of --seed.",
+            stake,
+        )
+
+    def _about_paths(self) -> Iterator[Doubt]:
         """From its close on, a position has the prices of the files.  Until then, it has those of our path."""
-        results = self._results
-        gain = total(ZERO, *map(_gain_until_close, inside))
-        fees = results.fees * self._share_of(inside)
-        profit = results.equity[-1].value - results.equity[0].value
-        is_habit = len(inside) >= _MIN_FILLS_INSIDE or _has_round_trip(inside)
-        is_material = gain > max(fees / 2, _MATERIAL_SHARE * abs(profit))
-        if is_habit and is_material:
+        inside = [each for each in self._fills if self._is_inside(each) and not _is_liquidation(each.fill)]
+        beside = self._beside_other_markets(inside)
+        if (gain := self._gain_on_path(beside)) > 0:
+            yield from self._of_fills(
+                "several_markets",
+                beside,
+                "came inside a candle in which the bot also traded or read another market, at prices "
+                f"{self._money(gain)} better than the files have. The paths of two markets inside a candle are "
+                "unrelated, so any spread or arbitrage between them is made up",
+                "Use shorter candles, or act only when a candle opens. Another --seed does not help.",
+                gain,
+            )
+        round_trips = _round_trips(inside)
+        is_habit = len(inside) >= _MIN_FILLS_INSIDE or bool(round_trips)
+        # A stop before a recovery loses on any path.  Only the loss of a round trip depends on ours.
+        doubted = inside if is_habit and self._gain_on_path(inside) > 0 else round_trips
+        if gain := self._gain_on_path(doubted):
             yield from self._of_fills(
                 "inside_candle",
-                inside,
-                f"came inside a candle, and gained {gain / results.equity[0].value:.2%} of the funds until its close, "
-                "on a path that is made up and has no jumps",
+                doubted,
+                f"came inside a candle, at prices {self._money(abs(gain))} {'better' if gain > 0 else 'worse'} than "
+                "the files have, on a path that is made up and has no jumps",
                 "Use shorter candles. Another --seed may not help.",
+                abs(gain),
             )
+
+    def _gain_on_path(self, fills: Sequence[_FileFill]) -> Decimal:
+        """What fills owe to the path; 0 if that is small beside their fees."""
+        gains = [_gain_at(each, each.candle.close) for each in fills if each.candle]
+        gain = total(ZERO, *gains)
+        may_be_luck = abs(gain) <= _LUCK_ERRORS * math.hypot(*gains)
+        if may_be_luck:
+            is_savings_plan = all(each.side == pb.SIDE_BUY for each in self._results.fills)
+            if is_savings_plan:
+                return ZERO
+            # A fill just after the open gains the candle's real move.  So only what also beats the open counts.
+            over_open = total(ZERO, *(_gain_at(each, each.candle.open) for each in fills if each.candle))
+            gain = min(gain, over_open, key=abs) if gain * over_open > 0 else ZERO
+        fees = self._results.fees * self._share_of(fills)
+        return gain if abs(gain) > fees / 2 else ZERO
 
     def _large_fills(self) -> list[_FileFill]:
         comparable = [each for each in self._fills if each.fill.symbol not in self._without_volume]
@@ -267,18 +342,51 @@ class _Run:
             )
         yield from _of_requests(
             "columns",
-            self._requests(Subject.CANDLES, lambda history: history.market.name in self._without_volume),
-            "got candles with a made-up volume, because the files have none",
+            self._requests(Subject.VOLUME, lambda history: history.market.name in self._without_volume),
+            "got a made-up volume, because the files have none",
             "Use files with a column volume.",
         )
         yield from _of_requests(
             "trades",
-            self._requests(Subject.TRADES, lambda _: True),
+            self._requests(Subject.TRADES),
             "asked for single trades, whose sizes and sides are made up",
             "Trust only their prices, or let the bot read closed candles.",
         )
+        yield from _of_requests(
+            "depth",
+            self._requests(Subject.DEPTH),
+            "asked for the order book, whose price levels and sizes are made up",
+            "Trust only its best prices.",
+        )
+        yield from _of_requests(
+            "open_interest",
+            self._requests(Subject.OPEN_INTEREST),
+            "asked for the open interest, which is made up",
+            "If the bot decides by it, give it the real figures in a local file.",
+        )
+        yield from _of_candles(
+            "open_volume",
+            [(start_ms, each.market.name) for each in self._histories for start_ms in self._hidden_spikes(each)],
+            "had a spike of volume that the bot could not see in the open candle, whose volume is made up",
+            "If the bot decides by that volume, use files of shorter candles than it reads.",
+        )
 
-    def _requests(self, subject: Subject, applies: Callable[[PriceHistory], bool]) -> dict[str, int]:
+    def _hidden_spikes(self, history: PriceHistory) -> Iterator[int]:
+        """The starts of the candles in which the bot would have seen a spike, had the volume come at an even pace."""
+        symbol = futures_name(history.market.symbol)
+        began = self._results.began
+        margin = _RECENT_CANDLES * timedelta(milliseconds=history.length_ms)
+        for interval in self._demands.watched_intervals(symbol):
+            length_ms = max(usual_length_ms(interval), history.length_ms)
+            recent = deque((each.volume for each in history.ending_between(began - margin, began)), _RECENT_CANDLES)
+            for candle in history.ending_between(began, self._results.ended):
+                start_ms = history.start_ms(candle)
+                unseen = candle.volume * self._demands.unseen_ms(symbol, interval, start_ms) / length_ms
+                if recent and unseen > _SPIKE_FACTOR * fmean(recent):
+                    yield start_ms
+                recent.append(candle.volume)
+
+    def _requests(self, subject: Subject, applies: Callable[[PriceHistory], bool] = lambda _: True) -> dict[str, int]:
         symbols = (futures_name(each.market.symbol) for each in self._histories if applies(each))
         return {symbol: count for symbol in symbols if (count := self._demands.counts[symbol, subject])}
 
@@ -314,7 +422,7 @@ class _Run:
                 f"{_counted(len(paid), 'funding')} in {_listed(names[each.contract] for each in paid)} "
                 f"({amount:+,.2f} {paid[0].asset}) had a constant rate, which is an assumption."
             )
-            yield Doubt("funding", len(paid), text, remedy)
+            yield Doubt("funding", len(paid), text, remedy, amount=total(*(abs(each.amount) for each in paid)))
         requests = self._requests(Subject.FUNDING, lambda history: any(history is each for each in constant))
         yield from _of_requests("funding", requests, "got funding rates that are a constant assumption", remedy)
         for history in self._histories:
@@ -345,7 +453,15 @@ class _Run:
             text = f"{_counted(count, 'liquidation')} followed the last price, which we assumed as the mark."
             yield Doubt("marks", count, text, remedy)
         requests = self._requests(Subject.MARKS, lambda history: history.market.name in unmarked)
-        yield from _of_requests("marks", requests, "relied on the mark, for which we assumed the last price", remedy)
+        yield from _of_requests(
+            "marks", requests, "relied on the mark or the index, for which we assumed the last price", remedy
+        )
+        yield from _of_requests(
+            "index",
+            self._requests(Subject.INDEX, lambda history: bool(self._flow_of(history).marks)),
+            "got an index price, for which we assumed the mark",
+            "If the bot decides by the premium over the index, give it the real index in a local file.",
+        )
 
 
 def _of_requests(kind: str, counts: Mapping[str, int], what: str, remedy: str) -> Iterator[Doubt]:
@@ -353,24 +469,39 @@ def _of_requests(kind: str, counts: Mapping[str, int], what: str, remedy: str) -
         yield Doubt(kind, count, f"{_counted(count, 'request')} for {_listed(counts)} {what}.", remedy)
 
 
+def _of_candles(
+    kind: str, candles: Iterable[tuple[int, str]], what: str, remedy: str, amount: Decimal | None = None
+) -> Iterator[Doubt]:
+    """Each candle is given by its start and its market."""
+    if unique := sorted(set(candles)):
+        first_ms, _ = unique[0]
+        names = _listed(name for _, name in unique)
+        text = f"{_counted(len(unique), 'candle')} of {names}, first at {minute(as_datetime(first_ms))}, {what}."
+        yield Doubt(kind, len(unique), text, remedy, amount=amount)
+
+
+def _is_liquidation(fill: Fill) -> bool:
+    return isinstance(fill, FuturesFill) and fill.is_liquidation
+
+
 def _is_at_touch(each: _FileFill) -> bool:
-    is_liquidation = isinstance(each.fill, FuturesFill) and each.fill.is_liquidation
-    if each.candle is None or is_liquidation or not each.fill.is_maker:
+    if each.candle is None or _is_liquidation(each.fill) or not each.fill.is_maker:
         return False
     extreme = each.candle.low if each.fill.side == pb.SIDE_BUY else each.candle.high
     return each.fill.price == extreme * each.history.played.tick
 
 
-def _gain_until_close(each: _FileFill) -> Decimal:
-    assert each.candle is not None
-    rise = each.value * (each.candle.close * each.history.played.tick / each.fill.price - 1)
+def _gain_at(each: _FileFill, price_ticks: int) -> Decimal:
+    rise = each.value * (price_ticks * each.history.played.tick / each.fill.price - 1)
     return rise if each.fill.side == pb.SIDE_BUY else -rise
 
 
-def _has_round_trip(fills: Sequence[_FileFill]) -> bool:
-    """Whether the bot has both bought and sold in one candle."""
-    sides = {(each.fill.symbol, each.candle, each.fill.side) for each in fills}
-    return len(sides) > len({(symbol, candle) for symbol, candle, _ in sides})
+def _round_trips(fills: Sequence[_FileFill]) -> list[_FileFill]:
+    """The fills of the candles in which the bot has both bought and sold."""
+    bought = {(each.fill.symbol, each.candle) for each in fills if each.fill.side == pb.SIDE_BUY}
+    sold = {(each.fill.symbol, each.candle) for each in fills if each.fill.side == pb.SIDE_SELL}
+    both = bought & sold
+    return [each for each in fills if (each.fill.symbol, each.candle) in both]
 
 
 def _hidden_spread(candles: Sequence[FileCandle]) -> float:

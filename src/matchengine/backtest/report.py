@@ -19,8 +19,9 @@ from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
 
 MODEL_LIMITS: Final = (
-    "Candles do not tell how the price moved inside them or what the book held, so both are made up, and the market "
-    "does not react to the bot. A stop meets no jump inside a candle, and a request takes no time."
+    "Candles do not tell how the price moved inside them or what the book held, so both are made up. So are the "
+    "sizes at the best prices, the volume of an open candle, and the averages and numbers of trades in tickers. The "
+    "market does not react to the bot, a stop meets no jump inside a candle, and a request takes almost no time."
 )
 DOUBTS_TITLE: Final = "This result rests on"
 _FILL_RULES: Final = {

@@ -106,7 +106,8 @@ def _trade(trade: Trade) -> dict[str, Any]:
 
 def _doubt(doubt: Doubt) -> dict[str, Any]:
     share = {} if doubt.share is None else {"share_of_turnover": _fraction(doubt.share)}
-    return {"kind": doubt.kind, "count": doubt.count, **share, "text": doubt.text, "remedy": doubt.remedy}
+    amount = {} if doubt.amount is None else {"amount": _fraction(doubt.amount)}
+    return {"kind": doubt.kind, "count": doubt.count, **share, **amount, "text": doubt.text, "remedy": doubt.remedy}
 
 
 def _part(part: Part) -> dict[str, Any]:
