@@ -1,4 +1,4 @@
-"""Answers the bot's messages to chat services as if they were sent, and keeps them for the report.
+"""Answers the bot's mail and chat messages as if they were sent, and keeps them for the report.
 
 Rules of this file.  A request's path and headers are never kept, because they contain the bot's tokens.  Nothing is
 invented: the bot gets no message from anybody, and any request but a message or a login fails.
@@ -7,13 +7,14 @@ invented: the bot gets no message from anybody, and any request but a message or
 from __future__ import annotations
 
 import asyncio
+import email.policy
 import json
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import datetime
 from itertools import count
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 from urllib.parse import parse_qsl
 
 from aiohttp import web
@@ -21,6 +22,7 @@ from aiohttp import web
 from matchengine.backtest.inside.conversations import DELAY_HEADER
 from matchengine.backtest.inside.masking import masked
 from matchengine.bot_start.inside.destinations import messenger_at
+from matchengine.bot_start.inside.mail import MAIL_TYPE
 
 #: Later messages are only counted.
 _MAX_KEPT: Final = 10_000
@@ -49,6 +51,7 @@ _TELEGRAM_READS: Final[dict[str, object]] = {
     "getwebhookinfo": {"url": "", "has_custom_certificate": False, "pending_update_count": 0},
 }
 _TELEGRAM_MESSAGES: Final = ("send", "editmessage", "forwardmessage")
+_MAIL_HEADERS: Final = ("Subject", "From", "To", "Content-Type")
 
 
 class Message(NamedTuple):
@@ -60,7 +63,7 @@ class Message(NamedTuple):
 
 
 class Messages:
-    """The server for all chat services; ``now`` gives the market's time."""
+    """The server for mail and all chat services; ``now`` gives the market's time."""
 
     def __init__(self, now: Callable[[], datetime]) -> None:
         self._now = now
@@ -72,6 +75,9 @@ class Messages:
 
     async def answer(self, request: web.BaseRequest) -> web.Response:
         """The response of the service that the request names."""
+        if request.content_type == MAIL_TYPE:
+            self._keep("mail", {"text": text_of_mail(await request.read())})
+            return web.Response(status=204)
         host = request.host.partition(":")[0]
         service = messenger_at(host)
         fields = await _fields_of(request)
@@ -116,6 +122,23 @@ class Messages:
         if len(self.kept) < _MAX_KEPT:
             text = masked("\n".join(_texts_in(fields))[: 2 * _MAX_TEXT])[:_MAX_TEXT]
             self.kept.append(Message(self._now(), service, text))
+
+
+def text_of_mail(data: bytes) -> str:
+    """The subject and the body, without addresses and attachments."""
+    mail = email.message_from_bytes(data, policy=email.policy.default)
+    if not any(header in mail for header in _MAIL_HEADERS):
+        # Many bots send a bare text, of which a line such as "BTC: bought" would pass for a header.
+        return data.decode(errors="replace")
+    lines = [mail.get("Subject", "")]
+    if (body := mail.get_body(("plain", "html"))) is not None:
+        content = cast("bytes", body.get_payload(decode=True))
+        try:
+            text = content.decode(body.get_content_charset("utf-8"), errors="replace")
+        except LookupError:
+            text = content.decode(errors="replace")
+        lines += text.splitlines()
+    return "\n".join(lines).strip()
 
 
 async def _fields_of(request: web.BaseRequest) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from . import compiled_clients
 from .allowed_hosts import AllowedHosts
 from .children import ChildGuard
 from .guard import ConnectionGuard
+from .mail import redirect_mail
 from .proxy_settings import ProxySettings
 from .redirection import Redirection
 from .settings import SETTINGS_VARIABLE, BotSettings
@@ -30,6 +31,8 @@ def install() -> None:
     ChildGuard(settings, guard.refuse).install()
     # Last, so that the guard and the module see where a connection really leads.
     Redirection(settings, allowed).install()
+    if settings.message_port:
+        redirect_mail(settings.message_port, allowed)
     ProxySettings(only_binance=settings.only_binance).install()
     UsualClients(settings.kept_keys).install()
 
