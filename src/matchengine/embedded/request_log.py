@@ -133,7 +133,7 @@ class LoggingInterference(Interference):
             sent = _sent(request, *watched.response)
             self.requests.append(sent)
             self.on_request(sent)
-            self.has_traded = self.has_traded or (sent.is_trading and sent.status == HTTPStatus.OK)
+            self.has_traded = self.has_traded or (request.is_order and sent.status == HTTPStatus.OK)
             self._count_refusals(request, *watched.response)
 
     def refused(self, request: BotRequest, status: int, error: object) -> None:

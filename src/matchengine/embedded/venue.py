@@ -177,7 +177,7 @@ class EmbeddedVenue(DeclaredVenue):
 
     @property
     def has_traded(self) -> bool:
-        """Whether a bot's request for an order or a cancel has succeeded."""
+        """Whether a bot's request for an order has succeeded."""
         return self._interference.has_traded
 
     async def streams(self) -> set[str]:
