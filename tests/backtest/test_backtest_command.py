@@ -407,6 +407,26 @@ except OSError:
     assert token not in all_output(run)
 
 
+def test_a_bot_that_mails_and_then_waits_for_webhooks_is_told_so():
+    text = """
+import logging.handlers, smtplib
+send("https://api.binance.com/api/v3/ticker/price?symbol=BTCUSDT")
+with smtplib.SMTP_SSL("mail.test") as server:
+    server.login("bot", "its-password")
+    server.sendmail("bot@mail.test", "owner@mail.test", "Subject: up\\n\\n.5 BTC")
+handler = logging.handlers.SMTPHandler("localhost", "bot", "owner", "log", ("bot", "its-password"), secure=())
+handler.emit(logging.makeLogRecord({"msg": "waiting"}))
+socket.create_server(("127.0.0.1", 8099)).accept()
+"""
+    run = run_text(text, options=FOR_AN_HOUR)
+    report = json.loads(run.stdout)
+    assert [each["text"] for each in report["messages"]] == ["up\n.5 BTC", "log\nwaiting"]
+    assert report["blocked"] == []
+    assert "its-password" not in all_output(run)
+    (advice,) = report["advice"]
+    assert "port 8099; if it waits for webhooks" in advice
+
+
 # --- options and advice ------------------------------------------------------------------
 
 
