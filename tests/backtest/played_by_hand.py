@@ -62,7 +62,7 @@ class Hand:
         return self.send("POST", "order", symbol=symbol, side=side, quantity=quantity, **kind | terms)
 
     def report(self, *, has_ended_early=False, blocked=(), listening=(), **circumstances):
-        conduct = Conduct(Connections(blocked=blocked, listening=listening), [], [], 0, [], [])
+        conduct = Conduct(Connections(blocked=blocked, listening=listening), [], [], 0)
         began = as_datetime(self.market.start_ms)
         played = self.venue.played_candles()
         results = collect(self.venue, "alice", began=began, ending="the end", conduct=conduct, played=played)

@@ -32,7 +32,7 @@ def minute_with(venue, **prices):
 
 
 def results_of(venue, began):
-    conduct = Conduct(Connections(), [], [], 0, [], [])
+    conduct = Conduct(Connections(), [], [], 0)
     return collect(venue, "alice", began=began, ending="the files have ended", conduct=conduct, played={})
 
 

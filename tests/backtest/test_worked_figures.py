@@ -55,7 +55,7 @@ def run(markets, fills, changes=()):
         changes=sorted(changes, key=lambda change: change.time),
         fills=fills,
     )
-    return results_of(record, "the end", Conduct(Connections(), [], [], 0, [], []))
+    return results_of(record, "the end", Conduct(Connections(), [], [], 0))
 
 
 def shown(results):

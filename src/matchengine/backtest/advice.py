@@ -1,19 +1,37 @@
-"""Why a bot may have no fills, from what it has asked the venue."""
+"""Why a bot may have no fills, from what it has asked the venue and what has happened to it.
+
+Rules of this file.  A longer run is advised only if nothing else explains why the bot has sent no order.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
-from typing import Final
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from matchengine.backtest.demands import Demands
 from matchengine.backtest.market import Market
+from matchengine.backtest.results import Conduct
 from matchengine.embedded.request_log import Refusal, SentRequest
 from matchengine.gateways.web.market.markets import futures_name
 
-_FUTURES_PATH: Final = " /fapi/"
 #: Clients send these at their start, for all products, whatever their bot trades.
 _INTRODUCTIONS: Final = ("/exchangeInfo", "/ping", "/time", "/getall", "/allPairs", "/leverageBracket")
+_TEST_ORDERS: Final = ("order/test", "order.test")
+#: The kinds of doubts that do not keep a signal away.
+_HARMLESS_DOUBTS: Final = {"allowed", "children"}
 _MAX_SHOWN: Final = 5
+
+
+class Evidence(NamedTuple):
+    """What is known at the end of a run without fills."""
+
+    conduct: Conduct
+    requests: Sequence[SentRequest]
+    streams: Collection[str]
+    #: Those of :func:`causes`.
+    causes: Sequence[str]
+    doubt_kinds: set[str]
+    has_orders: bool
 
 
 def causes(
@@ -26,26 +44,62 @@ def causes(
     """What has kept the bot from trading, each with its remedy.  Empty if nothing shows a cause."""
     is_futures = bool(market.file.contract_asset)
     work = [each for each in requests if not each.operation.endswith(_INTRODUCTIONS)]
-    for_futures = [each for each in work if _FUTURES_PATH in each.operation]
+    for_futures = [each for each in work if each.is_for_futures]
     if for_futures and not is_futures:
         return [f"it asks for futures ({for_futures[0].operation}), and this market is spot; add --futures"]
-    spot_orders = [each for each in work if each.is_trading and _FUTURES_PATH not in each.operation]
+    spot_orders = [each for each in work if each.is_trading and not each.is_for_futures]
     if spot_orders and market.file.has_only_contracts:
         return ["it sends orders for spot, and this market has only contracts; leave out --futures"]
     found = [_missed_symbols(market, work, streams), _missing_past(demands), _most_frequent(refusals)]
     return [each for each in found if each]
 
 
-def last_resort(market: Market, requests: Sequence[SentRequest], streams: Collection[str], *, has_orders: bool) -> str:
-    """What to say at the end of a run that shows no cause."""
-    if not requests and not streams:
+def without_fills(market: Market, evidence: Evidence) -> list[str]:
+    """Every cause that the run shows, or else what can be said without one."""
+    return [*_dead_thread(evidence.conduct), *evidence.causes, *_missing_input(evidence)] or [
+        _last_resort(market, evidence)
+    ]
+
+
+def _dead_thread(conduct: Conduct) -> Iterator[str]:
+    if conduct.deaths:
+        first = conduct.deaths[0]
+        yield f"its thread {first.thread} has died of {first.error}; look for the cause in its output"
+
+
+def _missing_input(evidence: Evidence) -> Iterator[str]:
+    """A bot that has placed an order has had what it needs to decide."""
+    if evidence.has_orders:
+        return
+    connections = evidence.conduct.connections
+    if connections.blocked:
+        yield f"it was kept from {_listed(connections.blocked)}; if it needs a host, open that with --allow HOST"
+    if connections.listening:
+        ports = _listed([f"port {each}" for each in connections.listening])
+        yield f"it listens at {ports}; if it waits for webhooks there, test it in real time, as a backtest sends none"
+
+
+def _last_resort(market: Market, evidence: Evidence) -> str:
+    operations = {each.operation for each in evidence.requests}
+    if not operations and not evidence.streams:
         return "it has sent no request to Binance; look for an error in its output"
-    if has_orders:
-        return "its orders were accepted, but the price has not reached them"
-    if streams or not all(each.operation.endswith(_INTRODUCTIONS) for each in requests):
-        return "it has sent no order, so its signal may not have come; try a longer run"
-    others = "other symbols" if market.file.contract_asset else "other symbols, or contracts (--futures)"
-    return f"it has only listed the markets, which are {', '.join(_played(market))}; it may trade {others}"
+    if evidence.has_orders:
+        return "its orders were accepted, but the price has not passed them while they were open; see --fills"
+    if any(each.endswith(_TEST_ORDERS) for each in operations):
+        return "it has sent only test orders, which never trade; turn its dry run off"
+    if not evidence.streams and all(each.endswith(_INTRODUCTIONS) for each in operations):
+        others = "other symbols" if market.file.contract_asset else "other symbols, or contracts (--futures)"
+        return f"it has only listed the markets, which are {', '.join(_played(market))}; it may trade {others}"
+    if "early_end" in evidence.doubt_kinds:
+        return "it has ended without an order; look for the reason in its output"
+    if evidence.doubt_kinds - _HARMLESS_DOUBTS:
+        return "it has sent no order; its signal may need data that this market lacks, so follow the doubts first"
+    return "it has sent no order, so its signal may not have come; try a longer run"
+
+
+def _listed(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_SHOWN} more" if len(names) > _MAX_SHOWN else ""
+    return ", ".join(names[:_MAX_SHOWN]) + more
 
 
 def _played(market: Market) -> list[str]:
@@ -59,8 +113,7 @@ def _missed_symbols(market: Market, requests: Iterable[SentRequest], streams: It
     missed = [each for each in dict.fromkeys(map(str.upper, asked)) if each.isalnum() and each not in played]
     if not missed:
         return ""
-    more = f" and {len(missed) - _MAX_SHOWN} more" if len(missed) > _MAX_SHOWN else ""
-    return f"it asks for {', '.join(missed[:_MAX_SHOWN])}{more}; name a file of candles for each symbol that it needs"
+    return f"it asks for {_listed(missed)}; name a file of candles for each symbol that it needs"
 
 
 def _missing_past(demands: Demands) -> str:

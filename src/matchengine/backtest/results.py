@@ -47,15 +47,13 @@ class Drawdown(NamedTuple):
 
 
 class Conduct(NamedTuple):
-    """What the bot has done apart from trading, and what its owner is advised to do."""
+    """What the bot has done apart from trading."""
 
     connections: Connections
     deaths: list[Death]
     #: The first of ``message_count``.
     messages: list[Message]
     message_count: int
-    advice: list[str]
-    advice_without_fills: list[str]
 
 
 class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,7 +109,8 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     deaths: list[Death]
     messages: list[Message]
     message_count: int
-    advice: list[str]
+    #: Is added last, because it depends on the doubts about these results.
+    advice: list[str] = []
 
 
 def collect(
@@ -201,7 +200,6 @@ def results_of(record: RunRecord, ending: str, conduct: Conduct) -> Results:
             deaths=conduct.deaths,
             messages=conduct.messages,
             message_count=conduct.message_count,
-            advice=conduct.advice if fills else conduct.advice_without_fills + conduct.advice,
         )
 
 

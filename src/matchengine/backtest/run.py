@@ -17,10 +17,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
+from msgspec.structs import replace
+
 from matchengine.backtest import advice, inside
 from matchengine.backtest.confinement import Confinement
 from matchengine.backtest.demands import Demands
-from matchengine.backtest.doubts import Circumstances, find_doubts
+from matchengine.backtest.doubts import Circumstances, Doubt, find_doubts
 from matchengine.backtest.inputs import inputs_of
 from matchengine.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.backtest.market import Market
@@ -33,6 +35,7 @@ from matchengine.backtest.times import as_datetime
 from matchengine.bot_start.inside.destinations import is_binance
 from matchengine.bot_start.preparation import prepare_bot
 from matchengine.errors import InputError
+from matchengine.flows.walks import LEGS
 from matchengine.util import interruptible, system
 from matchengine.util.scratch import scratch_directory
 
@@ -41,6 +44,7 @@ _POLL_S: Final = 0.1
 _GRACE_S: Final = 3.0
 #: The real time between two looks at why the bot has not traded yet.
 _ADVICE_S: Final = 5.0
+_MIN_START_DELAY_MS: Final = 5000
 _MAIN_THREAD: Final = "MainThread"
 _WHAT_IS_REDIRECTED: Final = (
     "Compiled code, gevent and eventlet are not redirected, nor is a proxy in an unusual library; "
@@ -87,17 +91,21 @@ def run_backtest(
         stack.enter_context(_on_first_signal(run.interrupt))
         ending = run.play()
         on_progress(f"{ending.text}; the market's time is {venue.now():%Y-%m-%d %H:%M:%S} UTC")
+        conduct = run.conduct()
         results = collect(
             venue,
             settings.account,
             began=began,
             ending=ending.text,
-            conduct=run.conduct(ending),
+            conduct=conduct,
             played=venue.played_candles(),
         )
         doubts = find_doubts(results, run.circumstances(ending))
+        remarks = [] if results.fills else run.explain_no_fills(conduct, doubts)
+        if ending is _BOT_HAS_ENDED:
+            remarks.append(_FOR_CRON)
         inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
-        return Report(results, doubts, inputs), ending
+        return Report(replace(results, advice=remarks), doubts, inputs), ending
 
 
 class _Run:
@@ -136,6 +144,7 @@ class _Run:
             timeout_s=settings.timeout_s,
             refusal_file=str(self._refusal_file),
             deaths_file=str(self._deaths_file),
+            starts_file=str(directory / "starts"),
         )
         bot = prepare_bot(
             directory,
@@ -188,7 +197,8 @@ class _Run:
         start_ms = self._player.now_ms
         # Otherwise each start would draw the same numbers, and so the same client ids.
         seed = self._settings.seed + (start_ms - self._market.start_ms) * 2**31
-        clock = self._clock_settings._replace(start_ms=start_ms, seed=seed)
+        clock = self._clock_settings._replace(start_ms=start_ms + self._start_delay_ms(), seed=seed)
+        clock.note_start()
         # The order of a set of symbols is the order of the bot's requests.
         variables = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", LINK_VARIABLE: json.dumps(clock)}
         bot = self._running.enter_context(_stopped_at_exit(self._confinement.start(variables)))
@@ -200,6 +210,14 @@ class _Run:
             system.kill_group(bot)
             raise InputError(f"the bot cannot run: {error}{self._other_causes()}") from None
         return ending
+
+    def _start_delay_ms(self) -> int:
+        """Only cron starts a bot on the dot.  From there, a bot that sleeps whole candles would find each one empty."""
+        if self._settings.every_ms:
+            return 0
+        market = self._market
+        first_move_ms = market.candle_ms // LEGS
+        return min(max(first_move_ms, _MIN_START_DELAY_MS), (market.end_ms - market.start_ms) // 2)
 
     def _follow(self, bot: subprocess.Popen[bytes]) -> Ending:
         while self._player.now_ms < self._market.end_ms:
@@ -254,20 +272,26 @@ class _Run:
         has_ended_early = self._player.now_ms < self._market.end_ms and not ending.is_interrupted
         return Circumstances(self._market, self._demands, has_ended_early, self._venue.troubles)
 
-    def conduct(self, ending: Ending) -> Conduct:
+    def conduct(self) -> Conduct:
         """What the journal does not tell about the bot."""
-        venue = self._venue
-        usual = advice.last_resort(
-            self._market, venue.requests(), venue.asked_streams(), has_orders=venue.has_taken_order()
-        )
         return Conduct(
             connections=self._confinement.connections(self._messages.refused),
             deaths=self._deaths(),
             messages=[*self._messages.kept],
             message_count=self._messages.count,
-            advice=[_FOR_CRON] if ending is _BOT_HAS_ENDED else [],
-            advice_without_fills=self._causes() or [usual],
         )
+
+    def explain_no_fills(self, conduct: Conduct, doubts: Sequence[Doubt]) -> list[str]:
+        """The advice for a bot without fills."""
+        evidence = advice.Evidence(
+            conduct=conduct,
+            requests=self._venue.requests(),
+            streams=self._venue.asked_streams(),
+            causes=self._causes(),
+            doubt_kinds={each.kind for each in doubts},
+            has_orders=self._venue.has_taken_order(),
+        )
+        return advice.without_fills(self._market, evidence)
 
 
 @contextmanager
