@@ -33,6 +33,7 @@ class SteppedVenue(Venue):
         super().open()
         self._venue.gateway.step_streams()
         self._venue.gateway.server.count_new_names()
+        self._venue.gateway.server.clock.has_stepped_clients = True
 
     def accept_any_key(self, account: str) -> None:
         """Let every API key that the venue does not know mean this account."""
@@ -58,7 +59,7 @@ class SteppedVenue(Venue):
         return {flow.symbol: flow.played() for flow in self._venue.candle_flows()}
 
     def has_taken_order(self) -> bool:
-        """Whether the venue has accepted an order or a cancel of the bot."""
+        """Whether the venue has accepted an order of the bot."""
         return self._venue.has_traded
 
     @contextmanager
