@@ -10,7 +10,7 @@ from matchengine.backtest.doubts import Circumstances, find_doubts
 from matchengine.backtest.inputs import inputs_of
 from matchengine.backtest.market import market_of_candles
 from matchengine.backtest.report import Report
-from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
+from matchengine.backtest.results import Conduct, collect
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.times import as_datetime, as_ms
 from signed_requests import rest_request
@@ -76,6 +76,5 @@ class Hand:
 def backtest(*paths, past_s=120, **options):
     usual = {"marks": (), "funding": (), "is_futures": False, "funds": {}, "seed": 1}
     market = market_of_candles(paths, past_s=past_s, on_warning=lambda _: None, **usual | options)
-    began = as_datetime(market.start_ms)
-    with SteppedVenue(market.source, *market.changes, KEEP_HISTORY, clock_start=began, clock_speed=0) as venue:
+    with SteppedVenue.of(market.file, market.start_ms) as venue:
         yield Hand(market, venue)

@@ -7,8 +7,8 @@ import pytest
 
 from matchengine.backtest.file_symbols import MIN_NOTIONALS, files_by_pair
 from matchengine.backtest.market import market_of_candles, market_of_venue_file
+from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.errors import InputError
-from matchengine.testing import Venue
 from matchengine.venue_file.model import NO_SETTINGS, FuturesSettings
 from signed_requests import rest_request
 
@@ -103,7 +103,7 @@ def test_a_contract_that_is_not_built_in_has_the_usual_minimum():
 @pytest.mark.ci
 def test_an_order_below_the_minimum_is_refused():
     market, _ = market_of(candles("BTCUSDC.csv", "60000.01"))
-    with Venue(market.source) as venue:
+    with SteppedVenue.of(market.file, market.start_ms) as venue:
         refusal = ask(venue, "POST", "order", symbol="BTCUSDC", side="BUY", type="MARKET", quantity="0.00001")
     assert refusal["msg"] == "Filter failure: NOTIONAL"
 
@@ -157,7 +157,7 @@ def test_one_way_mode_needs_no_contract():
 def test_a_bot_finds_the_settings_of_its_owner():
     settings = FuturesSettings(hedge_mode=True, leverage=7, margin_type="isolated")
     market, _ = market_of(candles("BTCUSDT.csv", "60000"), candles("SOLUSDT.csv"), is_futures=True, settings=settings)
-    with Venue(market.source) as venue:
+    with SteppedVenue.of(market.file, market.start_ms) as venue:
         assert ask(venue, "GET", "/fapi/v1/positionSide/dual") == {"dualSidePosition": True}
         rows = ask(venue, "GET", "/fapi/v1/symbolConfig")
     assert [(row["leverage"], row["marginType"]) for row in rows] == [(7, "ISOLATED")] * 2

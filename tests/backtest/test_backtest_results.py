@@ -13,11 +13,12 @@ from matchengine.backtest.inputs import Inputs
 from matchengine.backtest.report import Report, as_text
 from matchengine.backtest.report_data import as_json, fills_csv
 from matchengine.backtest.report_page import as_html
-from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
+from matchengine.backtest.results import Conduct, collect
 from matchengine.embedded import request_log
 from matchengine.testing import Venue
 from signed_requests import rest_request
 
+KEEP_HISTORY = "venue = { journal_size = 0, journal_days = 0 }"
 START = datetime(2024, 3, 1, tzinfo=UTC)
 
 

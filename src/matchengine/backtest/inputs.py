@@ -57,7 +57,7 @@ def inputs_of(results: Results, market: Market, command: Sequence[str], seed: in
         command=masked(shlex.join(command)),
         seed=seed,
         every_s=every_ms / 1000,
-        venue_file=str(market.source) if isinstance(market.source, Path) else None,
+        venue_file=str(market.venue_file) if market.venue_file else None,
         markets=[_of_market(results, market, history, flows[history.market.symbol]) for history in played],
         quick=market.is_quick,
     )

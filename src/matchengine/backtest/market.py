@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from matchengine.backtest.file_symbols import MIN_NOTIONALS, Pair, files_by_pair
-from matchengine.backtest.starting_account import lines_of_funds, lines_of_settings, usual_funds
+from matchengine.backtest.starting_account import usual_funds, with_funds, with_settings
 from matchengine.errors import InputError
 from matchengine.flows.candle_file import CandleFile, read_candles
 from matchengine.flows.file_dates import FileDates, date_text
@@ -40,10 +40,9 @@ class Timeline(NamedTuple):
 
 
 class Market(NamedTuple):
-    """``source`` and ``changes`` are the arguments of ``Venue``."""
+    """``file`` declares the venue.  ``venue_file`` is the user's own file, if it is made from one."""
 
-    source: str | Path
-    changes: list[str]
+    venue_file: Path | None
     file: VenueFile
     start_ms: int
     end_ms: int
@@ -128,15 +127,13 @@ def market_of_candles(
     # A bot that trades another pair should get an error, and not an empty book.
     played = {pair.symbol for pair in series}
     lines += [f"{section}.{symbol} = false" for symbol in known if symbol not in played]
-    markets = read_venue("<venue>", "\n".join(lines))
-    lines += lines_of_funds(funds or usual_funds(series, on_warning), markets, on_warning)
-    lines += lines_of_settings(settings, markets)
-    text = "\n".join(lines)
     dates = {
         pair.symbol: FileDates(pair.symbol, CandleFlow(tuple(files["candles"][pair]), past_s, 0), candles, lambda: None)
         for pair, candles in series.items()
     }
-    return _market(text, [], dates, fills)._replace(estimated=frozenset(played) - frozenset(known))
+    market = _market("\n".join(lines), [], dates, fills)
+    funded = with_funds(market.file, funds or usual_funds(series, on_warning), on_warning)
+    return market._replace(file=with_settings(funded, settings), estimated=frozenset(played) - frozenset(known))
 
 
 def _market(source: str | Path, changes: list[str], by_symbol: dict[str, FileDates], fills: FillRule | None) -> Market:
@@ -167,7 +164,8 @@ def _market(source: str | Path, changes: list[str], by_symbol: dict[str, FileDat
             keys["funding_hours"] = hours_for(rates, each.contract["funding_hours"])
             funding_times_ms[each.symbol] = [*rates]
         changes = [*changes, *(f"{_table_of(each)}.{key} = {json.dumps(value)}" for key, value in keys.items())]
-    return Market(source, changes, _read_venue(source, changes), start_ms, end_ms, timelines, funding_times_ms)
+    venue_file = source if isinstance(source, Path) else None
+    return Market(venue_file, _read_venue(source, changes), start_ms, end_ms, timelines, funding_times_ms)
 
 
 def _read_venue(source: str | Path, changes: Sequence[str]) -> VenueFile:

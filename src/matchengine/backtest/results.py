@@ -31,8 +31,6 @@ from matchengine.gateways.web.market.candles import DAY_MS
 from matchengine.gateways.web.server.numbers import EXACT, ZERO
 from matchengine.testing.venue import Venue
 
-#: The change of a venue file with which the journal lasts for a run of any length.
-KEEP_HISTORY: Final = "venue = { journal_size = 0, journal_days = 0 }"
 #: A curve keeps the lowest and the highest point in each of this many spans of time.
 _CURVE_SPANS: Final = 10_000
 _DAY: Final = timedelta(days=1)

@@ -29,7 +29,7 @@ from matchengine.backtest.market import Market
 from matchengine.backtest.messages import Messages
 from matchengine.backtest.player import Player
 from matchengine.backtest.report import Report
-from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
+from matchengine.backtest.results import Conduct, collect
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.times import as_datetime
 from matchengine.bot_start.inside.destinations import is_binance
@@ -83,7 +83,7 @@ def run_backtest(
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
     began = as_datetime(market.start_ms)
     with ExitStack() as stack:
-        venue = SteppedVenue(market.source, *market.changes, KEEP_HISTORY, clock_start=began, clock_speed=0)
+        venue = SteppedVenue.of(market.file, market.start_ms)
         venue.on_progress = on_progress
         stack.enter_context(venue)
         venue.accept_any_key(settings.account)
@@ -270,7 +270,7 @@ class _Run:
         """What the doubts need beyond the results."""
         self._demands.note_streams(self._venue.asked_streams())
         has_ended_early = self._player.now_ms < self._market.end_ms and not ending.is_interrupted
-        return Circumstances(self._market, self._demands, has_ended_early, self._venue.troubles)
+        return Circumstances(self._market, self._demands, has_ended_early, self._venue.troubles, self._player.children.has_unwatched)
 
     def conduct(self) -> Conduct:
         """What the journal does not tell about the bot."""

@@ -1,13 +1,14 @@
-"""The account with which a bot starts, as lines of a venue file.
+"""The account with which a bot starts.
 
 Rules of this file.  The user has written options and no venue file, so each value is checked here, in their terms.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable
 from typing import Final
+
+from msgspec.structs import replace
 
 from matchengine.backtest.file_symbols import Pair
 from matchengine.errors import InputError
@@ -16,7 +17,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.venue_file.model import MARGIN_TYPES, FuturesSettings, VenueFile
 from matchengine.venue_file.rehearsal import Rehearsal
 
-_ACCOUNT: Final = "accounts.alice"
+_ACCOUNT: Final = "alice"
 _USUAL_FUNDS: Final = "10000"
 #: Quote assets of which the usual funds are a fortune.
 _COINS: Final = ("BTC", "ETH", "BNB")
@@ -36,51 +37,49 @@ def usual_funds(pairs: Iterable[Pair], on_warning: Callable[[str], None]) -> dic
     return funds
 
 
-def lines_of_funds(funds: dict[str, str], file: VenueFile, on_warning: Callable[[str], None]) -> list[str]:
-    """The funds in the futures wallet if the file has contracts, and otherwise in spot."""
-    for asset, amount in funds.items():
-        _check_funds(asset, amount, file)
-    # The built-in files give the account USDT in spot.
-    amounts: dict[str, str | bool] = {"funds.USDT": False}
-    declarations = []
+def with_funds(file: VenueFile, funds: dict[str, str], on_warning: Callable[[str], None]) -> VenueFile:
+    """The account has only these funds: in its futures wallet if the file has contracts, and otherwise in spot."""
+    amounts = {asset: _parse_funds(asset, amount, file) for asset, amount in funds.items()}
+    if file.contract_asset:
+        return _with_account(file, funds={}, futures=amounts[file.contract_asset])
     traded = {each.assets.get(side) for each in file.instruments for side in ("base", "quote")}
     for asset, amount in funds.items():
-        if file.contract_asset:
-            amounts["futures"] = amount
-            continue
-        amounts[f"funds.{asset}"] = amount
-        if asset not in file.assets:
-            declarations.append(f"assets.{asset}.decimals = {_DECIMALS}")
         if asset not in traded:
             on_warning(f"--funds {asset}={amount}: no file has candles of {asset}, so the result counts it as 0")
-    return declarations + [f"{_ACCOUNT}.{key} = {json.dumps(amount)}" for key, amount in amounts.items()]
+    new_assets = {asset: _DECIMALS for asset in funds if asset not in file.assets}
+    return _with_account(replace(file, assets=file.assets | new_assets), funds=amounts)
 
 
-def _check_funds(asset: str, amount: str, file: VenueFile) -> None:
+def _with_account(file: VenueFile, **fields: object) -> VenueFile:
+    accounts = (replace(each, **fields) if each.name == _ACCOUNT else each for each in file.accounts)
+    return replace(file, accounts=tuple(accounts))
+
+
+def _parse_funds(asset: str, amount: str, file: VenueFile) -> str:
     option = f"--funds {asset}={amount}"
     if file.contract_asset not in ("", asset):
         raise InputError(f"{option}: contracts are settled in {file.contract_asset}; other assets need a venue file")
     exchange = Rehearsal()
     try:
         exchange.add_asset(asset, file.assets.get(asset, _DECIMALS))
-        exchange.amount(asset, amount)
+        return exchange.amount(asset, amount)
     except (ValueError, InvalidArgumentError) as error:
         raise InputError(f"{option}: {error}") from None
 
 
-def lines_of_settings(settings: FuturesSettings, file: VenueFile) -> list[str]:
-    """Those settings of futures that are given."""
+def with_settings(file: VenueFile, settings: FuturesSettings) -> VenueFile:
+    """The account has these settings of futures."""
     given = {key: value for key, value in settings._asdict().items() if value is not None}
     if not file.contract_asset:
         # One-way mode is what a command without --hedge-mode passes.
         if key := next((key for key, value in given.items() if value is not False), ""):
             raise InputError(f"--{key.replace('_', '-')} is a setting of contracts; add --futures, or leave it out")
-        return []
+        return file
     if settings.margin_type not in (None, *MARGIN_TYPES):
         raise InputError(f"--margin-type {settings.margin_type!r} is not {' or '.join(MARGIN_TYPES)}")
     if settings.leverage is not None:
         _check_leverage(settings.leverage, file)
-    return [f"{_ACCOUNT}.{key} = {json.dumps(value)}" for key, value in given.items()]
+    return _with_account(file, settings=settings)
 
 
 def _check_leverage(leverage: int, file: VenueFile) -> None:

@@ -6,9 +6,10 @@ import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from matchengine.backtest.messages import MAX_REQUEST_BYTES, Messages
 from matchengine.backtest.unused_markets import UnusedMarkets
@@ -17,6 +18,7 @@ from matchengine.flows.candle_flow import CANDLES_ENDED, FollowedCandles, Played
 from matchengine.flows.events import VenueEvent
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.testing.venue import Venue
+from matchengine.venue_file.model import VenueFile
 
 T = TypeVar("T")
 
@@ -25,6 +27,14 @@ _SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it
 
 class SteppedVenue(Venue):
     """Its streams have events only in :meth:`step`, and for the bot's own orders.  ``on_progress`` gets warnings."""
+
+    @classmethod
+    def of(cls, file: VenueFile, start_ms: int) -> Self:
+        """The venue of a file that is read already.  Its journal lasts for a run of any length."""
+        venue = cls()
+        up = replace(file.up, clock_start=start_ms * NS_IN_MS, clock_speed=0, journal_size=0, journal_days=0)
+        venue._file = replace(file, up=up, has_served_past=True)
+        return venue
 
     def open(self) -> None:
         """See :class:`Venue`."""
