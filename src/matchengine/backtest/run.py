@@ -270,7 +270,9 @@ class _Run:
         """What the doubts need beyond the results."""
         self._demands.note_streams(self._venue.asked_streams())
         has_ended_early = self._player.now_ms < self._market.end_ms and not ending.is_interrupted
-        return Circumstances(self._market, self._demands, has_ended_early, self._venue.troubles, self._player.children.has_unwatched)
+        return Circumstances(
+            self._market, self._demands, has_ended_early, self._venue.troubles, self._player.children.has_unwatched
+        )
 
     def conduct(self) -> Conduct:
         """What the journal does not tell about the bot."""
