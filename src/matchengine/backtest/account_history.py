@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from matchengine.embedded.records import POSITION_SIDES, Fill, FuturesFill
 from matchengine.gateways.web.market.markets import futures_name, is_perpetual
@@ -121,7 +121,7 @@ def contract_changes(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterat
 def _futures_reports(reader: ExchangeReader, markets: Sequence[Market]) -> Iterable[pb.Report]:
     """The executions and events in the futures wallet, in the order in which they have happened."""
 
-    def read(**kind: bool) -> Iterator[pb.Report]:
+    def read(**kind: Any) -> Iterator[pb.Report]:
         for page in reader.pages(reader.past_reports, since=0, limit=MAX_PAGE_ROWS, **kind):
             yield from (report for report in page.reports if report.HasField("futures"))
 
