@@ -409,14 +409,14 @@ except OSError:
 
 def test_a_bot_that_mails_and_then_waits_for_webhooks_is_told_so():
     text = """
-import logging.handlers, smtplib
+import http.server, logging.handlers, smtplib
 send("https://api.binance.com/api/v3/ticker/price?symbol=BTCUSDT")
 with smtplib.SMTP_SSL("mail.test") as server:
     server.login("bot", "its-password")
     server.sendmail("bot@mail.test", "owner@mail.test", "Subject: up\\n\\n.5 BTC")
 handler = logging.handlers.SMTPHandler("localhost", "bot", "owner", "log", ("bot", "its-password"), secure=())
 handler.emit(logging.makeLogRecord({"msg": "waiting"}))
-socket.create_server(("127.0.0.1", 8099)).accept()
+http.server.HTTPServer(("127.0.0.1", 8099), None).serve_forever()
 """
     run = run_text(text, options=FOR_AN_HOUR)
     report = json.loads(run.stdout)

@@ -96,5 +96,6 @@ class Watchdog:
             )
         return (
             "None of them waits for a time or for a stream with events, or else a child process is still at work. "
-            "Look for an error in the bot's output above, or raise --timeout for the child."
+            "Look for an error in the bot's output above, or raise --timeout for the child. "
+            "If the bot waits for webhooks, test it in real time, as a backtest sends none."
         )
