@@ -145,6 +145,7 @@ class _Run:
             refusal_file=str(self._refusal_file),
             deaths_file=str(self._deaths_file),
             starts_file=str(directory / "starts"),
+            time_file=str(directory / "time"),
         )
         bot = prepare_bot(
             directory,

@@ -222,7 +222,9 @@ def pools_of_processes_that_stay():
     with ProcessPoolExecutor(1, context) as pool, context.Pool(1) as other:
         assert pool.submit(eval, WORK).result(timeout=5)
         assert other.apply_async(eval, [WORK]).get(timeout=5)
+        assert pool.submit(time.time).result(timeout=5) == time.time()
         time.sleep(60)
+        assert other.apply_async(time.time).get(timeout=5) == time.time()
 
 
 @takes(0)

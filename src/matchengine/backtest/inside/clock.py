@@ -7,10 +7,11 @@ stream.  Only a read may find the venue earlier in the same second.
 from __future__ import annotations
 
 import math
+import mmap
 from collections.abc import Callable
 from typing import Final
 
-from .link import ClockSettings, Link
+from .link import SHARED_TIME, ClockSettings, Link
 
 #: The venue catches up at least so often, so that a bot without requests shows progress and can be interrupted.
 _MAX_LAG_MS: Final = 3_600_000
@@ -29,7 +30,9 @@ class MarketClock:
         self._settings = settings
         self._link = link
         self._venue_ms = 0
-        self.now_ms = settings.start_ms
+        with open(settings.time_file, "r+b") as file:
+            self._shared = mmap.mmap(file.fileno(), SHARED_TIME.size)
+        self.now_ms: int = SHARED_TIME.unpack(self._shared)[0]
         #: 0 while the bot follows no stream.
         self.next_event_ms = 0
         self.has_ended = False
@@ -54,8 +57,19 @@ class MarketClock:
         self.before_move()
         self.on_moved(time_ms - self.now_ms)
         self.now_ms = time_ms
+        if not self._link.is_worker():
+            SHARED_TIME.pack_into(self._shared, 0, time_ms)
         if time_ms >= min(self._settings.end_ms, self._venue_ms + _MAX_LAG_MS):
             self.settle()
+
+    def follow_bot(self) -> None:
+        """Bring a worker's clock up to the bot's, which has moved on while the worker waited for work."""
+        behind_ms = SHARED_TIME.unpack(self._shared)[0] - self.now_ms
+        if behind_ms > 0:
+            self.on_moved(behind_ms)
+            self.now_ms += behind_ms
+            # The bot moves the venue through that time, and only one process may.
+            self._venue_ms += behind_ms
 
     def catch_up(self) -> None:
         """Bring the venue to the bot's time."""

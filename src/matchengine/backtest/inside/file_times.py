@@ -88,7 +88,7 @@ class FileTimes:
 
     def _date_written_files(self) -> None:
         if self._link.is_worker():
-            return  # its clock is behind
+            return  # its clock may be behind
         for path, checked_ns in list(self._watched.items()):
             try:
                 self._date_if_written(path, checked_ns)

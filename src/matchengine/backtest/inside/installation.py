@@ -47,6 +47,7 @@ def install() -> None:
     def on_read() -> None:
         # A worker that reads the clock for each row of its work must not move the market.
         if link.is_worker():
+            clock.follow_bot()
             return
         if (until_ms := polling.after_read()) and turns.takes_turns():
             turns.wait_until(never, until_ms)

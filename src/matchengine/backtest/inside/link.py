@@ -20,6 +20,8 @@ LINK_VARIABLE: Final = "MATCHENGINE_BOT_CLOCK"
 _FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
 REQUEST: Final = struct.Struct("!bqq")
 RESPONSE: Final = struct.Struct("!qq")
+#: The content of the ``time_file``, from which workers learn the bot's time.
+SHARED_TIME: Final = struct.Struct("q")
 #: A record of the ``starts_file``.
 START: Final = struct.Struct("!qq")
 ADVANCE: Final = 0
@@ -53,6 +55,7 @@ class ClockSettings(NamedTuple):
     refusal_file: str
     deaths_file: str
     starts_file: str
+    time_file: str
 
     def note_start(self) -> None:
         """Record that a run of the bot begins, with the date that the computer gives a file now."""
@@ -60,6 +63,10 @@ class ClockSettings(NamedTuple):
         path.touch()
         with path.open("ab") as file:
             file.write(START.pack(path.stat().st_mtime_ns, self.start_ms))
+        # A worker of the last run may still have the file mapped, so it is not truncated.
+        Path(self.time_file).touch()
+        with open(self.time_file, "r+b") as shared:
+            shared.write(SHARED_TIME.pack(self.start_ms))
 
 
 class Death(NamedTuple):
