@@ -54,7 +54,11 @@ async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
 
 
 def running_addresses(directory: Path) -> VenueAddresses | None:
-    """Those of the venue that runs in a directory.  When none does, another venue may have its ports."""
+    """The addresses of the venue that is running in ``directory``, or None if none is running.
+
+    The file of addresses outlasts its venue, and another venue may have taken those ports since.  So the file counts
+    only while the venue's processes hold their lock.
+    """
     with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open("rb") as children:
         if not system.try_lock(children.fileno()):
             return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=prepared(VenueAddresses))

@@ -43,7 +43,7 @@ POLL_IN: Final[int] = getattr(select, "POLLIN", 0)
 
 
 def really_readable(descriptors: list[int], timeout_s: float | None) -> list[int]:
-    """Those that have something to read within so much real time."""
+    """The descriptors that have something to read, after waiting up to ``timeout_s`` of real time for one."""
     if _real_poll is None:
         return real_select(descriptors, [], [], timeout_s)[0]
     poll = _real_poll()  # `select` takes no descriptor above 1023

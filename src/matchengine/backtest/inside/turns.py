@@ -121,7 +121,7 @@ class Turns:
     # --- waits -----------------------------------------------------------------------------
 
     def wait(self, is_over: Condition, timeout_s: float | None = None) -> bool:
-        """Wait for a condition, at most so long in the market's time; returns whether it holds."""
+        """Wait for a condition, for at most ``timeout_s`` of the market's time; returns whether it holds."""
         if is_over():
             return True
         if timeout_s is not None and timeout_s <= 0:
