@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import tomllib
 from functools import cache
 
 import pytest
@@ -243,11 +244,31 @@ def test_the_layout_has_a_place_for_everything(page, heading):
     assert root - {"__init__", "__pycache__"} - named == set()
 
 
-def test_the_architecture_names_existing_files():
+@pytest.mark.parametrize("name", ["architecture", "candles", "clients", "exactly-once", "node"])
+def test_the_architecture_names_existing_files(name):
     """Paths in code style that end in .py or / are relative to the package."""
-    text = (ROOT / "docs/internals/architecture.md").read_text()
+    text = (ROOT / f"docs/internals/{name}.md").read_text()
     code = re.sub(r"^```.*?^```", "", text, flags=re.DOTALL | re.MULTILINE)
     package = ROOT / "src" / "matchengine"
     named = re.findall(r"`([\w/]+(?:\.py|/))`", code)
-    assert len(named) > 20
+    assert len(named) > (20 if name == "architecture" else 5)
     assert [path for path in named if not (package / path).exists() and not (ROOT / path).exists()] == []
+
+
+@pytest.mark.parametrize(
+    ("page", "heading", "contract"),
+    [
+        ("AGENTS.md", "# Layout", "rooms"),
+        ("docs/internals/architecture.md", "## Layers", "rooms"),
+        ("docs/internals/node.md", "## Layers of the library", "replication"),
+    ],
+)
+def test_layers_are_listed_in_the_order_that_is_enforced(page, heading, contract):
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    (layers,) = [each["layers"] for each in contracts if each["id"] == contract]
+    depths = {name: depth for depth, layer in enumerate(layers) for name in layer.split(" | ")}
+    section = (ROOT / page).read_text().partition(f"\n{heading}\n")[2].partition("\n#")[0]
+    rows = " ".join(re.findall(r"^[-|] .*", section, re.MULTILINE))
+    listed = [name for name in re.findall(r"(\w+)(?:/|\.py)`", rows) if name in depths]
+    assert listed == sorted(listed, key=depths.get)
+    assert set(listed) == set(depths)
