@@ -14,11 +14,18 @@ permissions:
 
 jobs:
   quick:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14"]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
-      - run: make test
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make test PYTHON=python${{ matrix.python }}
 
   laptop:
     strategy:
@@ -44,9 +51,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests create network namespaces and mount file systems, and the manual describes Debian 12.
+    # Without --init nothing reaps orphans, and a test that waits for the end of a process would see its zombie.
     container:
       image: golang:1.26-bookworm
-      options: --privileged
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
@@ -76,7 +84,7 @@ jobs:
     timeout-minutes: 60
     container:
       image: golang:1.26-bookworm
-      options: --privileged
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
