@@ -1,6 +1,7 @@
 """What the commands refuse before they talk to anybody: the field, its value and the rule are named."""
 
 import re
+import runpy
 import socket
 import sys
 
@@ -182,3 +183,11 @@ def test_the_help_has_every_command_in_its_group(capsys):
     assert list(shown.items()) == [(title, list(commands)) for title, commands in COMMANDS.items()]
     grouped = [name for names in shown.values() for name in names]
     assert sorted(grouped) == sorted(name for name in app if not name.startswith("-"))
+
+
+def test_python_runs_the_package_as_the_command(monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["__main__.py", "cancel", "0"])
+    with pytest.raises(SystemExit) as ended:
+        runpy.run_module("matchengine", run_name="__main__")
+    assert ended.value.code == 2
+    assert "ID '0' is not a number" in capsys.readouterr().err
