@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from matchengine.exchange.types import ExecType
 from matchengine.gateways.fix.codec import Message
-from matchengine.tools.chaos.call_history import CommandReply, Record, Submit
+from matchengine.tools.chaos.call_history import CommandReply, Record, SeenReport, Submit
 from matchengine.tools.chaos.executions import NoAnswerError, Route, SeenFill, misfit_of, misfits_of_feeds, told
 from matchengine.tools.chaos.gateway_clients import FixFollower
 from matchengine.tools.chaos.report import ExecutionCounts
@@ -54,7 +54,7 @@ def test_a_node_has_a_while_to_repair():
 
 def test_feeds_have_what_traders_were_told_and_both_sides_of_every_trade():
     record = Record("I0", 1, Submit(()))
-    fill = (ExecType.TRADE, 0, 1, "", 0, 1, 0, 0, 105, 105, 2, 0, 2)
+    fill = SeenReport(ExecType.TRADE, 0, 1, "", 0, 1, 0, 0, 105, 105, 2, 0, 2)
     record.end((fill,), CommandReply(1, (fill,), (7,), (2,), time=5_000_001))
     assert [*told([record])] == [(1, B)]
     assert not [*misfits_of_feeds(RIGHT, [(1, B)], 4)]

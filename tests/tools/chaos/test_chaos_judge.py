@@ -50,7 +50,7 @@ def executed(unanswered=()):
             record.end(told if isinstance(call, Submit) else None)
         records.append(record)
         for account in reports:
-            reports[account] += tuple(each for each in told if each[5] == account and chr(each[0]) != "9")
+            reports[account] += tuple(each for each in told if each.account == account and chr(each.exec_type) != "9")
     return records, reports
 
 

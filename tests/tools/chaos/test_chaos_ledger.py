@@ -7,7 +7,16 @@ import pytest
 
 from matchengine.exchange.types import CommandType, ExecType, OrdStatus, Rule, Side, TimeInForce
 from matchengine.tools.chaos.balance import balance
-from matchengine.tools.chaos.call_history import BookCommand, CommandReply, Lapse, OrderLeft, Record, Setting, Submit
+from matchengine.tools.chaos.call_history import (
+    BookCommand,
+    CommandReply,
+    Lapse,
+    OrderLeft,
+    Record,
+    SeenReport,
+    Setting,
+    Submit,
+)
 from matchengine.v1 import exchange_pb2 as pb
 
 BUY, SELL = int(Side.BUY), int(Side.SELL)
@@ -16,7 +25,7 @@ ORDER = BookCommand(CommandType.NEW, 1, time_in_force=TimeInForce.GTC)
 
 def told(exec_type, side, leaves, *, cl_ord_id=1, price=100, last_qty=0, cum=0):
     last_px = price if last_qty else 0
-    return (exec_type, OrdStatus.NEW, side, "", 0, 1, cl_ord_id, 0, price, last_px, last_qty, leaves, cum)
+    return SeenReport(exec_type, OrdStatus.NEW, side, "", 0, 1, cl_ord_id, 0, price, last_px, last_qty, leaves, cum)
 
 
 def acknowledged(symbol, index, *reports, place=0):

@@ -129,9 +129,9 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
         seen = exchange.call(call)
         assert model.agrees(right, seen), call
         assert reports == exchange.reports, call
-        expired += sum(report[0] == ExecType.EXPIRED for report in reports)
+        expired += sum(report.exec_type == ExecType.EXPIRED for report in reports)
         if isinstance(call, Submit):
-            reported.update((ExecType(exec_type).name, reason) for exec_type, _, _, reason, *_ in seen)
+            reported.update((ExecType(each.exec_type).name, each.reason) for each in seen)
             trader._learn(SYMBOL, seen)
         queries += isinstance(call, OrderQuery) and seen is not None
         most = max(most, len(book.orders))
@@ -174,7 +174,7 @@ def test_an_order_beyond_the_band_ends_as_the_model_says(monkeypatch, band, canc
         book, right = model.step(book, call)
         seen = exchange.call(call)
         assert model.agrees(right, seen), call
-    assert [(exec_type, reason) for exec_type, _, _, reason, *_ in seen[2:]] == ([end] if end else [])
+    assert [(each.exec_type, each.reason) for each in seen[2:]] == ([end] if end else [])
 
 
 def test_a_wrong_field_of_a_report_does_not_agree() -> None:
@@ -194,7 +194,7 @@ def test_orders_keep_their_place_in_the_state() -> None:
     for cl_ord_id in (1, 2, 3):
         book, _ = model.step(book, Submit((new(cl_ord_id, Side.BUY, 100, 5),)))
     book, reported = model.step(book, Submit((new(4, Side.SELL, 100, 7),)))
-    makers = [report[6] for report in reported if report[0] == ord("F") and report[2] == Side.BUY]
+    makers = [report.cl_ord_id for report in reported if report.exec_type == ord("F") and report.side == Side.BUY]
     assert makers == [1, 2]
     assert [order.cl_ord_id for order in book.orders] == [2, 3]
     assert model.step(book, Depth(10))[1] == (((100, 8, 2),), ())

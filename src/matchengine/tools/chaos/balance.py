@@ -130,15 +130,15 @@ class _Ledger:
 
     def take(self, symbol: str, answer: CommandReply) -> None:
         """Add the reports of one batch."""
-        for reported, order_id, trade_id in zip(answer.reported, answer.order_ids, answer.trade_ids, strict=True):
-            exec_type, _, side, _, _, account, _, _, _, last_px, last_qty, leaves, _ = reported
+        for report, order_id, trade_id in zip(answer.reported, answer.order_ids, answer.trade_ids, strict=True):
+            exec_type = report.exec_type
             if exec_type == ExecType.NEW:
-                self._open(symbol, order_id, _Order(symbol, account, leaves, leaves))
+                self._open(symbol, order_id, _Order(symbol, report.account, report.leaves_qty, report.leaves_qty))
             elif exec_type == ExecType.TRADE and symbol not in self._one_sided:
-                self._trades.setdefault(trade_id, []).append((side, last_px, last_qty))
-                self._sums[side] += last_qty
+                self._trades.setdefault(trade_id, []).append((report.side, report.last_px, report.last_qty))
+                self._sums[report.side] += report.last_qty
             if exec_type in (ExecType.TRADE, ExecType.REPLACED, ExecType.RESTATED, ExecType.CANCELED):
-                self._change(exec_type, order_id, leaves, last_qty)
+                self._change(exec_type, order_id, report.leaves_qty, report.last_qty)
 
     def _open(self, symbol: str, order_id: int, order: _Order) -> None:
         if order_id in self._orders:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final, TypeAlias, cast
+from typing import Final, NamedTuple, TypeAlias, cast
 
 import msgspec
 
@@ -142,7 +142,7 @@ class BookCommand(msgspec.Struct, frozen=True, gc=False):
 
 
 class Submit(msgspec.Struct, frozen=True, gc=False, tag=True):
-    """A batch of commands on one instrument; the result is a tuple of :data:`SeenReport`.
+    """A batch of commands on one instrument; the result is a tuple of :class:`SeenReport`.
 
     ``time`` is that of the exchange when it was executed, in nanoseconds since the epoch.  Without an answer, it is the
     time of the call, which is not later.
@@ -204,13 +204,28 @@ class Follow(msgspec.Struct, frozen=True, gc=False, tag=True):
 
 
 CallArguments: TypeAlias = Submit | Setting | Lapse | Expiry | Depth | OrderQuery | Follow
-#: exec_type, ord_status, side, reason, command, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty,
-#: leaves_qty, cum_qty: a report without order and trade ids, which are shared by all instruments.
-SeenReport: TypeAlias = tuple[int, int, int, str, int, int, int, int, int, int, int, int, int]
-_ROW_FIELDS: Final = 13
 DepthLevels: TypeAlias = tuple[tuple[int, int, int], ...]
 #: (price, quantity) of each order of one side, the first to trade first.
 PriceQueue: TypeAlias = tuple[tuple[int, int], ...]
+
+
+class SeenReport(NamedTuple):
+    """A report in ticks and lots.  It has no order id or trade id, because those depend on the other instruments."""
+
+    exec_type: int
+    ord_status: int
+    side: int
+    reason: str
+    command: int
+    account: int
+    cl_ord_id: int
+    orig_cl_ord_id: int
+    price: int
+    last_px: int
+    last_qty: int
+    leaves_qty: int
+    #: In the report that ends a mass cancel, the number of cancelled orders.
+    cum_qty: int
 
 
 class CallRefused(msgspec.Struct, frozen=True, gc=False):
@@ -336,11 +351,7 @@ def words(value: object) -> str:
     if isinstance(value, MissingEvent):
         event = words((value.event,))
         return f"the end of the {value.feed}, not {event}," if value.is_end else f"{event} next in the {value.feed}"
-    if (
-        isinstance(value, tuple)
-        and value
-        and all(isinstance(each, tuple) and len(each) == _ROW_FIELDS for each in value)
-    ):
+    if isinstance(value, tuple) and value and all(isinstance(each, SeenReport) for each in value):
         return "; ".join(_row_words(reported) for reported in value)
     return repr(value)
 
@@ -369,11 +380,11 @@ def _command_words(command: BookCommand) -> str:
     return f"{Side(command.side).name} {name} {command.quantity} at {command.price} {kind}{more}"
 
 
-def _row_words(reported: SeenReport) -> str:
-    exec_type, _, _, reason, _, account, cl_ord_id, orig_cl_ord_id, price, last_px, last_qty, leaves, cum = reported
-    said = f"{ExecType(exec_type).name} {account}/{cl_ord_id or orig_cl_ord_id} {reason}".strip()
-    traded = f" {last_qty} at {last_px}" if last_qty else ""
-    return f"{said}{traded}, {leaves} left and {cum} done at {price}"
+def _row_words(report: SeenReport) -> str:
+    name = f"{report.account}/{report.cl_ord_id or report.orig_cl_ord_id}"
+    said = f"{ExecType(report.exec_type).name} {name} {report.reason}".strip()
+    traded = f" {report.last_qty} at {report.last_px}" if report.last_qty else ""
+    return f"{said}{traded}, {report.leaves_qty} left and {report.cum_qty} done at {report.price}"
 
 
 # --- from decimal strings to ticks and lots --------------------------------------------------
@@ -411,14 +422,20 @@ def open_order_of(response: pb.OrderResponse) -> OrderLeft:
 
 def row_of(report: pb.Report) -> SeenReport:
     """Translate a report."""
-    return (
-        *(ord(report.exec_type), ord(report.ord_status), int(report.side), report.reason, report.command),
-        *(report.account, report.cl_ord_id, report.orig_cl_ord_id, price_of(report.price), price_of(report.last_px)),
-        *(
-            quantity_of(report.last_qty),
-            quantity_of(report.leaves_qty),
-            quantity_of(report.cum_qty) or report.canceled_orders,
-        ),
+    return SeenReport(
+        exec_type=ord(report.exec_type),
+        ord_status=ord(report.ord_status),
+        side=int(report.side),
+        reason=report.reason,
+        command=report.command,
+        account=report.account,
+        cl_ord_id=report.cl_ord_id,
+        orig_cl_ord_id=report.orig_cl_ord_id,
+        price=price_of(report.price),
+        last_px=price_of(report.last_px),
+        last_qty=quantity_of(report.last_qty),
+        leaves_qty=quantity_of(report.leaves_qty),
+        cum_qty=quantity_of(report.cum_qty) or report.canceled_orders,
     )
 
 

@@ -67,10 +67,12 @@ def told(records: Iterable[Record]) -> Iterator[tuple[int, SeenFill]]:
     for record in records:
         if answer := record.answer:
             for report, order_id, trade_id in zip(answer.reported, answer.order_ids, answer.trade_ids, strict=True):
-                exec_type, _, side, _, _, account, _, _, _, last_px, last_qty, _, _ = report
-                if exec_type == ExecType.TRADE and account:
-                    amounts = Decimal(last_px).scaleb(-PRICE_DECIMALS), Decimal(last_qty)
-                    yield account, SeenFill(trade_id, order_id, record.symbol, side, *amounts, answer.time // NS_IN_MS)
+                if report.exec_type == ExecType.TRADE and report.account:
+                    price = Decimal(report.last_px).scaleb(-PRICE_DECIMALS)
+                    quantity = Decimal(report.last_qty)
+                    time_ms = answer.time // NS_IN_MS
+                    fill = SeenFill(trade_id, order_id, record.symbol, report.side, price, quantity, time_ms)
+                    yield report.account, fill
 
 
 async def read_record(reader: ExchangeReader, accounts: Iterable[int]) -> list[pb.Report]:

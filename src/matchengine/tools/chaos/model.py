@@ -104,9 +104,9 @@ _REASONS: Final = {int(reason): "" if reason is Reason.NONE else reason.name for
 _REMEMBERED: Final = 100_000
 _OWN: Final = ("turn", "age", "is_top", "oco_leg", "distance", "mark")
 _COMMON: Final = tuple(field for field in BookOrder.__struct_fields__ if field not in _OWN)
-_TOPS: Final = (Rule.TOP_BID, Rule.TOP_ASK)
+_TOPS: Final[dict[int, Rule]] = {Side.BUY: Rule.TOP_BID, Side.SELL: Rule.TOP_ASK}
 #: Rules that are not in the state: the first one always holds, and orders tell of the others.
-_KNOWN: Final = (Rule.POSITIONS, *_TOPS)
+_KNOWN: Final = (Rule.POSITIONS, *_TOPS.values())
 
 
 class BookModel:
@@ -198,7 +198,7 @@ def _books(book: Book) -> ReferenceBooks:
     for known, order in pairs:
         queues.add(order)
         if known.is_top:
-            queues.rules[_TOPS[order.side - 1]] = order.order_id
+            queues.rules[_TOPS[order.side]] = order.order_id
         if leg := state.find(order.account, known.oco_leg):
             order.oco_leg = leg.order_id
     for known, order in sorted(pairs, key=lambda pair: pair[0].turn):
@@ -216,13 +216,13 @@ def _book(state: State) -> Book:
     ages = sorted(order.order_id for order in state.expiries)
     positions = ((account, _net(position)) for (account, _), position in accounts.positions.items())
     return Book(
-        tuple(_open(state, order, turns, ages) for order in orders),
-        queues.last_price,
-        tuple(each for each in queues.rules.in_force() if each[0] not in _KNOWN),
-        tuple(sorted(each for each in accounts.limits.items() if each[1])),
-        tuple(queues.rules.steps),
-        tuple(sorted(each for each in positions if each[1] != NO_POSITION)),
-        state.time,
+        orders=tuple(_open(state, order, turns, ages) for order in orders),
+        last_price=queues.last_price,
+        rules=tuple((rule, value) for rule, value in queues.rules.in_force() if rule not in _KNOWN),
+        limits=tuple(sorted((key, value) for key, value in accounts.limits.items() if value)),
+        steps=tuple(queues.rules.steps),
+        positions=tuple(sorted((account, net) for account, net in positions if net != NO_POSITION)),
+        time=state.time,
     )
 
 
@@ -233,7 +233,7 @@ def _open(state: State, order: Order, turns: list[int], ages: list[int]) -> Book
         mark=order.mark,
         turn=turns.index(order.order_id) - len(turns) if order.mark else 0,
         age=ages.index(order.order_id) - len(ages) if order.expire_time else 0,
-        is_top=state.books[_NUMBER].rules[_TOPS[order.side - 1]] == order.order_id,
+        is_top=state.books[_NUMBER].rules[_TOPS[order.side]] == order.order_id,
         oco_leg=state.orders[order.oco_leg].cl_ord_id if order.oco_leg else 0,
     )
 
@@ -251,9 +251,21 @@ def _rows(answer: tuple[bytes, ...]) -> tuple[SeenReport, ...]:
 
 
 def _report(report: ReportRecord) -> SeenReport:
-    head = (report.exec_type, report.ord_status, report.side, _REASONS[report.reason], report.command, report.account)
-    amounts = (report.price, report.last_px, report.last_qty, report.leaves_qty, report.cum_qty)
-    return (*head, report.cl_ord_id, report.orig_cl_ord_id, *amounts)
+    return SeenReport(
+        exec_type=report.exec_type,
+        ord_status=report.ord_status,
+        side=report.side,
+        reason=_REASONS[report.reason],
+        command=report.command,
+        account=report.account,
+        cl_ord_id=report.cl_ord_id,
+        orig_cl_ord_id=report.orig_cl_ord_id,
+        price=report.price,
+        last_px=report.last_px,
+        last_qty=report.last_qty,
+        leaves_qty=report.leaves_qty,
+        cum_qty=report.cum_qty,
+    )
 
 
 def _depth(state: Book, levels: int) -> tuple[DepthLevels, DepthLevels]:

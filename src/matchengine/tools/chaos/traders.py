@@ -459,7 +459,7 @@ class Trader:
         answer = answer_of(future.result())
         record.end(answer.reported, answer)
         self._progress.note(self.number)
-        if is_refused(reported[3] for reported in answer.reported):
+        if is_refused(reported.reason for reported in answer.reported):
             self._history.forget(record)
             self._grants.refused.append(record)
             return
@@ -468,9 +468,9 @@ class Trader:
     def _learn(self, symbol: str, reported: Sequence[SeenReport]) -> None:
         """Forget most of the orders that are not open, and keep some to test commands on them."""
         mine = self._open[symbol]
-        for _, ord_status, _, _, _, account, cl_ord_id, orig_cl_ord_id, *_ in reported:
-            if ord_status in _OVER and account == self.number and self._chance.random() < 0.8:
-                mine.pop(cl_ord_id or orig_cl_ord_id, None)
+        for report in reported:
+            if report.ord_status in _OVER and report.account == self.number and self._chance.random() < 0.8:
+                mine.pop(report.cl_ord_id or report.orig_cl_ord_id, None)
 
     # --- reading ---------------------------------------------------------------------------
 

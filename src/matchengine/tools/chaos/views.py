@@ -105,13 +105,14 @@ class FollowedModel:
 
     def _events(self, reports: tuple[SeenReport, ...]) -> list[list[SeenReport] | list[Trade]]:
         """What each feed gets of the reports."""
-        reported = [report for report in reports if report[0] not in _REJECTIONS]
+        reported = [report for report in reports if report.exec_type not in _REJECTIONS]
         events: list[list[SeenReport] | list[Trade]] = [
-            [report for report in reported if report[5] == account] for account in self._accounts
+            [report for report in reported if report.account == account] for account in self._accounts
         ]
         if self._has_trades:
+            fills = [report for report in reported if report.exec_type == ExecType.TRADE]
             # Both sides have a report.
-            events.append([(report[9], report[10]) for report in reported if report[0] == ExecType.TRADE][::2])
+            events.append([(fill.last_px, fill.last_qty) for fill in fills[::2]])
         return events
 
     def _end(self, state: FollowedBook) -> CallResult:
