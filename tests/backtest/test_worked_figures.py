@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from matchengine.backtest.account_history import Change, Market, contract_changes, wallet_changes
+from matchengine.backtest.account_history import Change, MarketTerms, contract_changes, wallet_changes
 from matchengine.backtest.confinement import Connections
 from matchengine.backtest.inputs import Inputs
 from matchengine.backtest.price_history import PriceHistory
@@ -31,7 +31,7 @@ def market(name, *closes, coin=None):
     """A contract, or the pair of a coin.  It begins at 100, and has a close for each day."""
     candles = [FileCandle(as_ms(at(day)), *[close] * 4, 1) for day, close in enumerate(closes)]
     played = PlayedCandles(CandleFile("1d", candles), 0, ONE, ONE, closes[-1])
-    return PriceHistory(Market(name, name, coin or name, "USDT", Decimal(100), ONE, ONE), played)
+    return PriceHistory(MarketTerms(name, name, coin or name, "USDT", Decimal(100), ONE, ONE), played)
 
 
 def fill(day, name, bought, price, fee=0, is_liquidation=False):

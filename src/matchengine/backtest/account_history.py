@@ -32,8 +32,11 @@ _CAUSES_OF_EVENTS: Final[dict[int, Cause]] = {
 }
 
 
-class Market(NamedTuple):
-    """``symbol`` is the exchange's, and ``name`` is the symbol in fills.  The ``base`` of a contract is its symbol."""
+class MarketTerms(NamedTuple):
+    """What the results need to know about one pair or contract.
+
+    ``symbol`` is the exchange's, and ``name`` is the symbol in fills.  The ``base`` of a contract is its symbol.
+    """
 
     symbol: str
     name: str
@@ -70,7 +73,7 @@ class Change(NamedTuple):
     position_side: str = ""
 
 
-def read_markets(reader: ExchangeReader, began: datetime) -> list[Market]:
+def read_markets(reader: ExchangeReader, began: datetime) -> list[MarketTerms]:
     """The markets that have traded, each with its last price before ``began``, or else with its first price."""
     listed = {each.symbol: each for each in reader.instruments().instruments if not each.delisted}
     markets = []
@@ -83,17 +86,17 @@ def read_markets(reader: ExchangeReader, began: datetime) -> list[Market]:
         lot = Decimal(instrument.lot_size)
         if is_perpetual(instrument):
             name = symbol if futures_name(symbol) in listed else futures_name(symbol)
-            markets.append(Market(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO))
+            markets.append(MarketTerms(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO))
         elif instrument.HasField("assets"):
             min_amount = Decimal(reader.instrument_status(symbol).rules.min_amount or 0)
             markets.append(
-                Market(symbol, symbol, instrument.assets.base, instrument.assets.quote, price, lot, min_amount)
+                MarketTerms(symbol, symbol, instrument.assets.base, instrument.assets.quote, price, lot, min_amount)
             )
     return markets
 
 
 def read_account(
-    reader: ExchangeReader, markets: Sequence[Market], fills: Sequence[Fill]
+    reader: ExchangeReader, markets: Sequence[MarketTerms], fills: Sequence[Fill]
 ) -> tuple[dict[str, Decimal], list[Change]]:
     """The deposits by asset, and all other changes, oldest first."""
     funds = defaultdict[str, Decimal](Decimal)
@@ -107,7 +110,7 @@ def read_account(
     return dict(funds), sorted(changes, key=lambda each: each.time)
 
 
-def contract_changes(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterator[Change]:
+def contract_changes(markets: Sequence[MarketTerms], fills: Sequence[Fill]) -> Iterator[Change]:
     """What the fills in contracts have exchanged, including their fees."""
     by_name = {market.name: market for market in markets}
     for fill in fills:
@@ -118,7 +121,7 @@ def contract_changes(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterat
             yield Change(fill.time, market.quote, -bought * fill.price - fill.fee)
 
 
-def _futures_reports(reader: ExchangeReader, markets: Sequence[Market]) -> Iterable[pb.Report]:
+def _futures_reports(reader: ExchangeReader, markets: Sequence[MarketTerms]) -> Iterable[pb.Report]:
     """The executions and events in the futures wallet, in the order in which they have happened."""
 
     def read(**kind: Any) -> Iterator[pb.Report]:

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from matchengine.backtest.demands import Demands
-from matchengine.backtest.market import Market
+from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.results import Conduct
 from matchengine.embedded.request_log import Refusal, SentRequest
 from matchengine.gateways.web.market.markets import futures_name
@@ -35,7 +35,7 @@ class Evidence(NamedTuple):
 
 
 def causes(
-    market: Market,
+    market: MarketPlan,
     requests: Sequence[SentRequest],
     streams: Collection[str],
     refusals: Sequence[Refusal],
@@ -54,7 +54,7 @@ def causes(
     return [each for each in found if each]
 
 
-def without_fills(market: Market, evidence: Evidence) -> list[str]:
+def without_fills(market: MarketPlan, evidence: Evidence) -> list[str]:
     """Every cause that the run shows, or else what can be said without one."""
     return [*_dead_thread(evidence.conduct), *evidence.causes, *_missing_input(evidence)] or [
         _last_resort(market, evidence)
@@ -79,7 +79,7 @@ def _missing_input(evidence: Evidence) -> Iterator[str]:
         yield f"it listens at {ports}; if it waits for webhooks there, test it in real time, as a backtest sends none"
 
 
-def _last_resort(market: Market, evidence: Evidence) -> str:
+def _last_resort(market: MarketPlan, evidence: Evidence) -> str:
     operations = {each.operation for each in evidence.requests}
     if not operations and not evidence.streams:
         return "it has sent no request to Binance; look for an error in its output"
@@ -102,11 +102,11 @@ def _listed(names: Sequence[str]) -> str:
     return ", ".join(names[:_MAX_SHOWN]) + more
 
 
-def _played(market: Market) -> list[str]:
+def _played(market: MarketPlan) -> list[str]:
     return [futures_name(each.symbol) if each.contract else each.symbol for each in market.file.instruments]
 
 
-def _missed_symbols(market: Market, requests: Iterable[SentRequest], streams: Iterable[str]) -> str:
+def _missed_symbols(market: MarketPlan, requests: Iterable[SentRequest], streams: Iterable[str]) -> str:
     asked = [each.parameters.get("symbol", "") for each in requests]
     asked += sorted(name.partition("@")[0].partition("_")[0] for name in streams if not name.startswith("!"))
     played = _played(market)

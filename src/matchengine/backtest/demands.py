@@ -8,7 +8,7 @@ from enum import Enum, auto
 from http import HTTPStatus
 from typing import Final
 
-from matchengine.backtest.market import Market, Timeline
+from matchengine.backtest.market import MarketPlan, Timeline
 from matchengine.embedded.request_log import SentRequest
 from matchengine.flows.candle_flow import offset_of
 from matchengine.flows.candle_path import CLOSE
@@ -56,7 +56,7 @@ def is_inside_candle(time_ms: int, timeline: Timeline) -> bool:
 class Demands:
     """Markets have Binance's symbols here, so a pair and its contract count as one."""
 
-    def __init__(self, market: Market, now_ms: Callable[[], int]) -> None:
+    def __init__(self, market: MarketPlan, now_ms: Callable[[], int]) -> None:
         self._market = market
         self._now_ms = now_ms
         #: The requests and streams, by market and subject.

@@ -20,7 +20,7 @@ import msgspec
 
 from matchengine.backtest.demands import Demands, Subject, is_inside_candle, usual_length_ms
 from matchengine.backtest.exits import find_races
-from matchengine.backtest.market import Market
+from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.price_history import PriceHistory
 from matchengine.backtest.results import Results, count_liquidations
 from matchengine.backtest.times import as_datetime, as_ms, minute
@@ -70,7 +70,7 @@ class Doubt(msgspec.Struct, frozen=True):
 class Circumstances(NamedTuple):
     """What the results do not tell about a run."""
 
-    market: Market
+    market: MarketPlan
     demands: Demands
     has_ended_early: bool
     #: What the flows have reported while they played.

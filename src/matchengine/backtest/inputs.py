@@ -11,7 +11,7 @@ import msgspec
 
 import matchengine
 from matchengine.backtest.inside.masking import masked
-from matchengine.backtest.market import Market
+from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.price_history import PriceHistory
 from matchengine.backtest.results import Results
 from matchengine.backtest.times import as_datetime
@@ -48,7 +48,7 @@ class Inputs(msgspec.Struct, frozen=True):
     quick: bool = False
 
 
-def inputs_of(results: Results, market: Market, command: Sequence[str], seed: int, every_ms: int) -> Inputs:
+def inputs_of(results: Results, market: MarketPlan, command: Sequence[str], seed: int, every_ms: int) -> Inputs:
     """The inputs of a run that has ended."""
     flows = market.flows()
     played = (history for history in results.prices.values() if history.market.symbol in flows)
@@ -63,7 +63,7 @@ def inputs_of(results: Results, market: Market, command: Sequence[str], seed: in
     )
 
 
-def _of_market(results: Results, market: Market, history: PriceHistory, flow: CandleFlow) -> MarketInputs:
+def _of_market(results: Results, market: MarketPlan, history: PriceHistory, flow: CandleFlow) -> MarketInputs:
     symbol = futures_name(history.market.symbol)
     expected = int((results.ended - results.began).total_seconds() * 1000) // history.length_ms
     return MarketInputs(

@@ -39,8 +39,11 @@ class Timeline(NamedTuple):
     first_ms: int
 
 
-class Market(NamedTuple):
-    """``file`` declares the venue.  ``venue_file`` is the user's own file, if it is made from one."""
+class MarketPlan(NamedTuple):
+    """What a backtest plays: a venue with all its symbols, and a span of time.
+
+    ``file`` declares the venue.  ``venue_file`` is the user's own file, if it is made from one.
+    """
 
     venue_file: Path | None
     file: VenueFile
@@ -65,7 +68,7 @@ class Market(NamedTuple):
         return {each.symbol: each.flow for each in self.file.instruments if isinstance(each.flow, CandleFlow)}
 
 
-def market_of_venue_file(path: Path, seed: int | None, fills: FillRule | None = None) -> Market:
+def market_of_venue_file(path: Path, seed: int | None, fills: FillRule | None = None) -> MarketPlan:
     """The market of a venue file, at the dates of its candles.  The two options replace the keys of its flows."""
     dates = {}
     changes = []
@@ -91,7 +94,7 @@ def market_of_candles(
     on_warning: Callable[[str], None],
     settings: FuturesSettings = NO_SETTINGS,
     fills: FillRule | None = None,
-) -> Market:
+) -> MarketPlan:
     """Binance's market for the pairs that the files are named after, with the account alice.
 
     InputError names the file or the option that is wrong.
@@ -136,7 +139,9 @@ def market_of_candles(
     return market._replace(file=with_settings(funded, settings), estimated=frozenset(played) - frozenset(known))
 
 
-def _market(source: str | Path, changes: list[str], by_symbol: dict[str, FileDates], fills: FillRule | None) -> Market:
+def _market(
+    source: str | Path, changes: list[str], by_symbol: dict[str, FileDates], fills: FillRule | None
+) -> MarketPlan:
     dates = by_symbol.values()
     start_ms = max(each.live_ms - each.phase_ms for each in dates)
     # After the end of its file, a market would trade at a price that stands.
@@ -165,7 +170,7 @@ def _market(source: str | Path, changes: list[str], by_symbol: dict[str, FileDat
             funding_times_ms[each.symbol] = [*rates]
         changes = [*changes, *(f"{_table_of(each)}.{key} = {json.dumps(value)}" for key, value in keys.items())]
     venue_file = source if isinstance(source, Path) else None
-    return Market(venue_file, _read_venue(source, changes), start_ms, end_ms, timelines, funding_times_ms)
+    return MarketPlan(venue_file, _read_venue(source, changes), start_ms, end_ms, timelines, funding_times_ms)
 
 
 def _read_venue(source: str | Path, changes: Sequence[str]) -> VenueFile:

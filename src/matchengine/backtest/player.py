@@ -13,7 +13,7 @@ from typing import Final
 
 from matchengine.backtest.children import Children
 from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE, Advanced, ChildStatus
-from matchengine.backtest.market import Market
+from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.stream_schedule import StreamSchedule
 from matchengine.embedded.advances import PROGRESS_S
@@ -37,7 +37,7 @@ class Player:
     """
 
     def __init__(
-        self, venue: SteppedVenue, market: Market, listener: socket.socket, on_progress: Callable[[str], None]
+        self, venue: SteppedVenue, market: MarketPlan, listener: socket.socket, on_progress: Callable[[str], None]
     ) -> None:
         self._venue = venue
         self._market = market

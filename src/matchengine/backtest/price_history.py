@@ -13,7 +13,7 @@ from decimal import Decimal
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from matchengine.backtest.account_history import Close, Market
+from matchengine.backtest.account_history import Close, MarketTerms
 from matchengine.backtest.times import as_datetime, as_ms
 from matchengine.flows.candle_file import CandleFile, FileCandle
 from matchengine.flows.candle_flow import PlayedCandles
@@ -28,7 +28,7 @@ _TIME: Final = attrgetter("time_ms")
 class PriceHistory(NamedTuple):
     """The candles of a market."""
 
-    market: Market
+    market: MarketTerms
     played: PlayedCandles
 
     @property
@@ -69,7 +69,7 @@ class PriceHistory(NamedTuple):
         yield Close(ended, name, self.last_price)
 
 
-def traded_candles(reader: ExchangeReader, market: Market, began: datetime) -> PlayedCandles:
+def traded_candles(reader: ExchangeReader, market: MarketTerms, began: datetime) -> PlayedCandles:
     """The minutes of a market without files, as it has traded them."""
     instrument = reader.instrument_status(market.symbol).instrument
     tick = Decimal(instrument.tick_size)

@@ -25,7 +25,7 @@ from matchengine.backtest.demands import Demands
 from matchengine.backtest.doubts import Circumstances, Doubt, find_doubts
 from matchengine.backtest.inputs import inputs_of
 from matchengine.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
-from matchengine.backtest.market import Market
+from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.messages import Messages
 from matchengine.backtest.player import Player
 from matchengine.backtest.report import Report
@@ -78,7 +78,7 @@ _INTERRUPTED: Final = Ending("the backtest was interrupted", is_interrupted=True
 
 
 def run_backtest(
-    market: Market, settings: BacktestSettings, on_progress: Callable[[str], None]
+    market: MarketPlan, settings: BacktestSettings, on_progress: Callable[[str], None]
 ) -> tuple[Report, Ending]:
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
     began = as_datetime(market.start_ms)
@@ -114,7 +114,7 @@ class _Run:
     def __init__(
         self,
         venue: SteppedVenue,
-        market: Market,
+        market: MarketPlan,
         settings: BacktestSettings,
         stack: ExitStack,
         on_progress: Callable[[str], None],

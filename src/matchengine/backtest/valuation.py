@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Final
 
-from matchengine.backtest.account_history import Cause, Change, Close, Market
+from matchengine.backtest.account_history import Cause, Change, Close, MarketTerms
 from matchengine.embedded.records import Fill
 
 #: Of the amounts in a report, as at Binance.
@@ -18,7 +18,7 @@ _USUAL_CURRENCY: Final = "USDT"
 class Valuation:
     """An account that begins with ``funds``.  An asset that no ``markets`` link to the currency counts as 0."""
 
-    def __init__(self, markets: Sequence[Market], funds: Mapping[str, Decimal]) -> None:
+    def __init__(self, markets: Sequence[MarketTerms], funds: Mapping[str, Decimal]) -> None:
         self.markets = {market.name: market for market in markets}
         self.currency = _currency_of(markets)
         self._links = _links_to(self.currency, markets)
@@ -51,7 +51,7 @@ class Valuation:
             return self.rate(market.quote) * self.prices[market.name]
         return self.rate(market.base) / self.prices[market.name]
 
-    def link(self, asset: str) -> Market | None:
+    def link(self, asset: str) -> MarketTerms | None:
         """The market that gives an asset its value; None for the currency, and for an asset without a value."""
         return self._links.get(asset)
 
@@ -78,14 +78,14 @@ class Valuation:
         return {asset: budget / len(assets) / self.rate(asset) for asset in assets} or {self.currency: budget}
 
 
-def _currency_of(markets: Sequence[Market]) -> str:
+def _currency_of(markets: Sequence[MarketTerms]) -> str:
     quotes = Counter(market.quote for market in markets)
     if not quotes or _USUAL_CURRENCY in quotes:
         return _USUAL_CURRENCY
     return quotes.most_common(1)[0][0]
 
 
-def _links_to(currency: str, markets: Sequence[Market]) -> dict[str, Market]:
+def _links_to(currency: str, markets: Sequence[MarketTerms]) -> dict[str, MarketTerms]:
     """For each asset, the first market on its shortest way to the currency."""
     links = {}
     reached = [currency]

@@ -12,7 +12,7 @@ from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
-from matchengine.backtest.market import Market, market_of_candles, market_of_venue_file
+from matchengine.backtest.market import MarketPlan, market_of_candles, market_of_venue_file
 from matchengine.bot_start.fence_rules import parse_allowed_hosts
 from matchengine.bot_start.preparation import require_guard
 from matchengine.cli.drill import account_in
@@ -191,7 +191,7 @@ def _parse_funds(texts: Iterable[str]) -> dict[str, str]:
     return funds
 
 
-def _ending_at(market: Market, until: datetime) -> Market:
+def _ending_at(market: MarketPlan, until: datetime) -> MarketPlan:
     end_ms = round(until.timestamp() * 1000)
     if not market.start_ms < end_ms <= market.end_ms:
         raise ValueError(
@@ -201,7 +201,7 @@ def _ending_at(market: Market, until: datetime) -> Market:
     return market._replace(end_ms=end_ms)
 
 
-def _plan(market: Market) -> str:
+def _plan(market: MarketPlan) -> str:
     played = [each for each in market.file.instruments if each.flow]
     names = ", ".join(each.symbol if each.contract else f"{each.symbol} (spot)" for each in played)
     return f"playing {names} from {date_text(market.start_ms)} to {date_text(market.end_ms)} UTC"
