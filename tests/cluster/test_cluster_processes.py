@@ -5,14 +5,17 @@ import os
 import socket
 import subprocess
 import sys
+from unittest.mock import AsyncMock
 
+import grpc
 import pytest
 
 from matchengine.cluster import directories, local, processes
 from matchengine.cluster.directories import file_system, work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.errors import ClusterError
+from matchengine.errors import ClusterError, MatchEngineError
+from matchengine.replication.client.leader_finder import LeaderFinder
 
 
 def test_a_work_directory_is_new_and_goes_away(tmp_path):
@@ -108,6 +111,26 @@ async def test_a_node_that_ends_by_itself_is_an_error_with_its_last_words(tmp_pa
     try:
         with pytest.raises(ClusterError, match=r"(?s)node\d has ended by itself.*no luck"):
             await cluster.start()
+    finally:
+        await cluster.stop()
+
+
+@pytest.mark.parametrize(
+    "error",
+    [MatchEngineError("no room"), grpc.aio.AioRpcError(grpc.StatusCode.ABORTED, None, None, "no room")],
+    ids=["refusal", "grpc"],
+)
+async def test_a_change_that_keeps_failing_quotes_the_last_error(tmp_path, monkeypatch, error):
+    monkeypatch.setattr(local, "STEP_S", 0.05)
+    monkeypatch.setattr(processes, "node_command", lambda *_, **__: ["/bin/sleep", "60"])
+    monkeypatch.setattr(LeaderFinder, "find", AsyncMock())
+
+    cluster = LocalCluster(1, tmp_path)
+    cluster.admin = AsyncMock(add_nonvoter=AsyncMock(side_effect=error))
+    cluster.nodes[0].start()
+    try:
+        with pytest.raises(ClusterError, match=r"(?s)waiting until new gets the log.*last failed call.*no room"):
+            await cluster.add_nonvoter(NodeProcess("new", *free_addresses(1), tmp_path, bootstrap=False))
     finally:
         await cluster.stop()
 

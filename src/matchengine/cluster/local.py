@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from enum import StrEnum
 from pathlib import Path
@@ -150,13 +149,10 @@ class LocalCluster:
 
         async def check() -> bool:
             asked = (self.admin.status(a, state_hash=True, timeout_s=_HASH_S) for a in self.addresses)
-            try:
-                found[:] = await asyncio.gather(*asked)
-            except grpc.aio.AioRpcError:
-                return False
+            found[:] = await asyncio.gather(*asked)
             return len({status.applied_index for status in found}) == 1
 
-        await self.until("all nodes have applied the same index", check)
+        await self._retry_until("all nodes have applied the same index", check)
         return found
 
     async def until(self, what: str, check: Callable[[], Awaitable[bool]]) -> None:
@@ -183,14 +179,13 @@ class LocalCluster:
         """Transfer leadership to ``heir``, and wait until it is the leader."""
 
         async def leads() -> bool:
-            with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
-                leader = await self._finder.find(STEP_S)
-                if leader == heir.address:
-                    return True
-                await self.admin.transfer_leadership_to(leader, heir.id, heir.address)
+            leader = await self._finder.find(STEP_S)
+            if leader == heir.address:
+                return True
+            await self.admin.transfer_leadership_to(leader, heir.id, heir.address)
             return False
 
-        await self.until(f"{heir.id} leads", leads)
+        await self._retry_until(f"{heir.id} leads", leads)
 
     async def _has_leader(self) -> bool:
         return any(status is not None and is_leader(status) for status in await self.statuses())
@@ -209,7 +204,7 @@ class LocalCluster:
         """Replace ``old`` with ``new``, which needs a new id.  It first joins as a non-voter, to protect the quorum."""
         await self.add_nonvoter(new)
         await self._changed(f"{new.id} votes", lambda leader: self.admin.add_voter(leader, new.id, new.address))
-        await self.until(f"{old.id} follows", lambda: self._follows(old))
+        await self._retry_until(f"{old.id} follows", lambda: self._follows(old))
         await self._changed(f"{old.id} is removed", lambda leader: self.admin.remove_server(leader, old.id))
         self.nodes.remove(old)
         old.kill()
@@ -222,21 +217,41 @@ class LocalCluster:
         leader = await self._finder.find(STEP_S)
         if leader != node.address:
             return True
-        with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
-            await self.admin.transfer_leadership(leader)
+        await self.admin.transfer_leadership(leader)
         return False
 
     async def _changed(self, what: str, change: Callable[[str], Awaitable[int]]) -> None:
         """Let the leader change the members, and retry if it is busy or has just been replaced."""
 
         async def done() -> bool:
-            try:
-                await change(await self._finder.find(STEP_S))
-            except (grpc.aio.AioRpcError, MatchEngineError):
-                return False
+            await change(await self._finder.find(STEP_S))
             return True
 
-        await self.until(what, done)
+        await self._retry_until(what, done)
+
+    async def _retry_until(self, what: str, attempt: Callable[[], Awaitable[bool]]) -> None:
+        """Like :meth:`until`, for calls that fail while a node starts or the leader changes.
+
+        A lasting failure looks the same at first, so the ClusterError quotes the last one.
+        """
+        last_error = ""
+
+        async def check() -> bool:
+            nonlocal last_error
+            try:
+                return await attempt()
+            except grpc.aio.AioRpcError as error:
+                last_error = f"{error.code().name}: {error.details()}"
+            except MatchEngineError as error:
+                last_error = str(error)
+            return False
+
+        try:
+            await self.until(what, check)
+        except ClusterError as error:
+            if not last_error:
+                raise
+            raise ClusterError(f"{error}\n--- the last failed call ---\n{last_error}") from None
 
     async def _join(self, node: NodeProcess) -> None:
         """Make a started node a voter.  While it executes a long log, the leader may lose its majority for a moment."""
