@@ -22,7 +22,7 @@ from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
 _PAUSE_S: Final = 0.1
-#: A node that has not heard from a leader for so long does not follow one.
+#: A node that has not heard from a leader for this long does not follow one.
 LONG_SILENCE_MS: Final = 2_000
 _GO_UNITS_MS: Final = {"h": 3_600_000.0, "m": 60_000.0, "s": 1000.0, "ms": 1.0, "us": 1e-3, "\u00b5s": 1e-3, "ns": 1e-6}
 _GO_PART: Final = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(ns|us|\u00b5s|ms|h|m|s)")
@@ -40,18 +40,7 @@ class MemberSuffrage(StrEnum):
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
-    """One node; ``state_hash`` (hexadecimal) belongs to ``applied_index`` and is ``"-"`` if there is none.
-
-    ``fsync_us`` and ``resident_bytes`` are 0 if the node does not report them.  ``last_contact_ms`` is the time since
-    the last message from a leader, None without any.
-    ``suffrage`` is that of the leader's configuration, ``lag`` the number of committed entries that the node has not
-    applied; both need a leader.  ``level`` is the node's feature level and ``newest_level`` the highest that its
-    version can execute; they are empty if the node has none.  ``order_entry`` is its address for binary order entry, or
-    empty.  ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
-    ``clock_offset_ms`` is how far its clock is ahead of the cluster's time, None if it does not say.  Its certificate
-    and the authority end at ``certificate_ends_at`` and ``authority_ends_at``, in seconds since the epoch, or 0.
-    ``snapshot_fault`` names the field that keeps the node from taking a snapshot, or is empty.
-    """
+    """What one node reports about itself, and its place in the leader's configuration."""
 
     address: str
     id: str = ""
@@ -61,19 +50,30 @@ class MemberStatus(msgspec.Struct, frozen=True):
     commit_index: int = 0
     applied_index: int = 0
     snapshot_index: int = 0
+    #: The time since the last message from a leader; None if there was none.
     last_contact_ms: float | None = None
+    #: The hash of the state at ``applied_index``, in hexadecimal; ``"-"`` if there is none.
     state_hash: str = "-"
+    #: This field and the next are 0 if the node does not report them.
     fsync_us: float = 0.0
     resident_bytes: int = 0
+    #: The node's feature level, and the highest that its version can execute; empty if the node has no levels.
     level: str = ""
     newest_level: str = ""
+    #: From the leader's configuration, so it is unknown without a leader.
     suffrage: MemberSuffrage = MemberSuffrage.UNKNOWN
+    #: The number of committed entries that the node has not applied; None without a leader.
     lag: int | None = None
+    #: The address for binary order entry, or empty.
     order_entry: str = ""
+    #: The identity of the node's cluster: empty if the cluster has none, and None if the node does not know.
     cluster_id: str | None = None
+    #: How far the node's clock is ahead of the cluster's time; None if the node does not say.
     clock_offset_ms: float | None = None
+    #: When the certificates of the node and of its authority expire, in seconds since the epoch, or 0.
     certificate_ends_at: int = 0
     authority_ends_at: int = 0
+    #: Names the field that keeps the node from taking a snapshot, or is empty.
     snapshot_fault: str = ""
 
     @property
@@ -293,20 +293,20 @@ async def _standing(admin: Admin, address: str, known_id: str, *, with_hash: boo
 
 def _of_status(address: str, status: StatusResponse) -> MemberStatus:
     return MemberStatus(
-        address,
-        status.id,
-        role_of(status),
-        status.term,
-        status.last_index,
-        status.commit_index,
-        status.applied_index,
-        status.snapshot_index,
-        status.last_contact_ms if status.HasField("last_contact_ms") else None,
-        status.state_hash.hex() or "-",
-        status.fsync_us,
-        status.resident_bytes,
-        _levels(status, "active_levels"),
-        _levels(status, "newest_levels"),
+        address=address,
+        id=status.id,
+        role=role_of(status),
+        term=status.term,
+        last_index=status.last_index,
+        commit_index=status.commit_index,
+        applied_index=status.applied_index,
+        snapshot_index=status.snapshot_index,
+        last_contact_ms=status.last_contact_ms if status.HasField("last_contact_ms") else None,
+        state_hash=status.state_hash.hex() or "-",
+        fsync_us=status.fsync_us,
+        resident_bytes=status.resident_bytes,
+        level=_levels(status, "active_levels"),
+        newest_level=_levels(status, "newest_levels"),
         order_entry=status.order_entry,
         cluster_id=cluster_of(status),
         clock_offset_ms=status.clock_offset_ms if status.HasField("clock_offset_ms") else None,
@@ -330,15 +330,15 @@ async def _foreign(admin: Admin, address: str, known_id: str) -> MemberStatus:
     except grpc.aio.AioRpcError:
         return MemberStatus(address, known_id)
     return MemberStatus(
-        address,
-        known_id,
-        role_in(stats.get("state", "").lower()),
-        _number(stats, "term"),
-        _number(stats, "last_log_index"),
-        _number(stats, "commit_index"),
-        _number(stats, "applied_index"),
-        _number(stats, "last_snapshot_index"),
-        go_duration_ms(stats.get("last_contact", "")),
+        address=address,
+        id=known_id,
+        role=role_in(stats.get("state", "").lower()),
+        term=_number(stats, "term"),
+        last_index=_number(stats, "last_log_index"),
+        commit_index=_number(stats, "commit_index"),
+        applied_index=_number(stats, "applied_index"),
+        snapshot_index=_number(stats, "last_snapshot_index"),
+        last_contact_ms=go_duration_ms(stats.get("last_contact", "")),
     )
 
 

@@ -25,6 +25,15 @@ _NUMBER_BYTES: Final = 16
 _SPAN: Final = struct.Struct("<2q")
 _MAX_REMEMBERED: Final = 50_000
 
+# Columns of a row of ``klines``, which Binance sends as a list.
+_START_MS: Final = 0
+_VOLUME: Final = 5
+_LAST_MS: Final = 6
+_NOTIONAL: Final = 7
+_TRADES: Final = 8
+_TAKER_BUY_VOLUME: Final = 9
+_TAKER_BUY_NOTIONAL: Final = 10
+
 
 class CandleSums(NamedTuple):
     """The columns of Binance's candles that add up."""
@@ -100,7 +109,7 @@ class RecordedSums:
         """Rows of ``klines``, of which the closed ones have the recorded sums."""
         if not self.path.exists():
             return rows
-        spans = [(start_ms, last_ms + 1) for start_ms, _, _, _, _, _, last_ms, *_ in rows if last_ms < now_ms]
+        spans = [(row[_START_MS], row[_LAST_MS] + 1) for row in rows if row[_LAST_MS] < now_ms]
         closed = [_row_with(row, shown) for row, shown in zip(rows, self._of(spans), strict=False)]
         return closed + rows[len(closed) :]
 
@@ -111,7 +120,13 @@ class RecordedSums:
             return
         for candle, shown in zip(candles, self._of([(each["t"], each["T"] + 1) for each in candles]), strict=True):
             if shown and candle["n"]:
-                candle.update(zip("vqnVQ", shown, strict=True))
+                candle.update(
+                    v=shown.volume,
+                    q=shown.notional,
+                    n=shown.trades,
+                    V=shown.taker_buy_volume,
+                    Q=shown.taker_buy_notional,
+                )
 
     def _of(self, spans_ms: Sequence[tuple[int, int]]) -> list[_Shown | None]:
         if len(self._shown) > _MAX_REMEMBERED:
@@ -123,11 +138,16 @@ class RecordedSums:
 
 
 def _row_with(row: list[Any], shown: _Shown | None) -> list[Any]:
-    start_ms, first, high, low, close, _, last_ms, _, trades, _, _, unused = row
     # A candle without a trade stays empty.
-    if not (shown and trades):
+    if not (shown and row[_TRADES]):
         return row
-    return [start_ms, first, high, low, close, shown.volume, last_ms, *shown[1:], unused]
+    changed = row.copy()
+    changed[_VOLUME] = shown.volume
+    changed[_NOTIONAL] = shown.notional
+    changed[_TRADES] = shown.trades
+    changed[_TAKER_BUY_VOLUME] = shown.taker_buy_volume
+    changed[_TAKER_BUY_NOTIONAL] = shown.taker_buy_notional
+    return changed
 
 
 def _shown_in(file: BinaryIO, start_ms: int, end_ms: int) -> _Shown | None:
@@ -143,11 +163,11 @@ def _shown_in(file: BinaryIO, start_ms: int, end_ms: int) -> _Shown | None:
         return None
     sums = CandleSums(*map(sub, last.sums, before.sums))
     return _Shown(
-        sum_text(sums.volume),
-        sum_text(sums.notional),
-        sums.trades,
-        sum_text(sums.taker_buy_volume),
-        sum_text(sums.taker_buy_notional),
+        volume=sum_text(sums.volume),
+        notional=sum_text(sums.notional),
+        trades=sums.trades,
+        taker_buy_volume=sum_text(sums.taker_buy_volume),
+        taker_buy_notional=sum_text(sums.taker_buy_notional),
     )
 
 

@@ -8,6 +8,7 @@ So only a stop order needs a read to tell whether it is in a list.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from matchengine.errors import ForbiddenError, GapError
 from matchengine.gateways.web.spot.order_answers import OrderList, is_stop
@@ -18,21 +19,39 @@ from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow
 
 
+class _Legs(NamedTuple):
+    """The ids of two orders that may form a list."""
+
+    stop_id: int
+    limit_id: int
+
+
+def _possible_legs(order: ReportRow) -> _Legs | None:
+    """The legs of the only list to which the order can belong; None if it can belong to none."""
+    # A rejected leg names its partner too, but has no id and is in no list.
+    if not order.order_id:
+        return None
+    if order.partner:
+        return _Legs(stop_id=order.order_id - 1, limit_id=order.order_id)
+    if is_stop(order):
+        return _Legs(stop_id=order.order_id, limit_id=order.order_id + 1)
+    return None
+
+
 async def read_lists(
     reader: ExchangeReader, orders: Sequence[ReportRow], beside: Iterable[ReportRow] = ()
 ) -> dict[int, OrderList]:
     """The lists of some orders, by the ids of their legs.  A leg is read unless it is among them or ``beside``."""
-    # A rejected leg names its partner too, but has no id and is in no list.
-    entered = (order for order in orders if order.order_id)
-    list_ids = {order.order_id - bool(order.partner) for order in entered if order.partner or is_stop(order)}
-    if not list_ids:
+    candidates = {legs for order in orders if (legs := _possible_legs(order))}
+    if not candidates:
         return {}
     known = {order.order_id: order for order in (*beside, *orders)}
     lists = {}
-    for first in sorted(list_ids):
-        stop, limit = [known.get(each) or await read_order(reader, each) for each in (first, first + 1)]
+    for legs in sorted(candidates):
+        stop = known.get(legs.stop_id) or await read_order(reader, legs.stop_id)
+        limit = known.get(legs.limit_id) or await read_order(reader, legs.limit_id)
         if stop and limit and (name := await _name_of_list(reader, stop, limit)):
-            lists[first] = lists[first + 1] = OrderList(name, stop, limit)
+            lists[legs.stop_id] = lists[legs.limit_id] = OrderList(name, stop, limit)
     return lists
 
 
@@ -53,7 +72,7 @@ async def read_order(reader: ExchangeReader, order_id: int) -> ReportRow | None:
     """An order of the reader's account, or None."""
     try:
         found = await reader.order(order_id=order_id)
-    except ForbiddenError:  # it is that of another account
+    except ForbiddenError:  # the order belongs to another account
         return None
     return state_of(found) if found.order_id and found.account == reader.account else None
 
