@@ -8,6 +8,7 @@ import re
 from pathlib import Path
 from statistics import median
 
+from benchmarks.peers import PEER_RATIOS, Cell
 from matchengine.replication.client.session import WINDOW
 
 #: The figures of one measurement by column.
@@ -129,7 +130,7 @@ def _markdown(lines: list[list[str]]) -> str:
 
 
 def headlines(page: str) -> str:
-    """The table of the README, from the tables of docs/reference/performance.md."""
+    """The README's table of rates, from the tables of docs/reference/performance.md."""
     cores = len(os.sched_getaffinity(0))
     lines = [[f"three nodes and their clients on {cores} cores, medians", "native Raft", "HashiCorp Raft"], ["---"] * 3]
     for words, (part, rows) in HEADLINES.items():
@@ -139,11 +140,33 @@ def headlines(page: str) -> str:
 
 def _headline(block: str, row: str) -> str:
     """The first figure of a row with its unit, and the median latency if the row has one."""
-    lines = [[cell.strip() for cell in line.split("|")[1:]] for line in block.splitlines() if line.startswith("|")]
-    (cells,) = (line for line in lines if line[0] == row)
-    figures = {column: cell.partition(" ")[0] for column, cell in zip(lines[0], cells, strict=True)}
-    unit = lines[0][1]
+    figures = _medians(block, row)
+    unit = next(iter(figures))
     return f"{figures[unit]} {unit}" + (f", {figures[MEDIAN]} ms" if MEDIAN in figures else "")
+
+
+def peer_ratios(text: str) -> str:
+    """The README's table of ratios, from the medians as ``text`` prints them.  Above 1, we are faster."""
+    lines = [["load", "peer", "our speed / the peer's"], ["---"] * 3]
+    for ratio in PEER_RATIOS:
+        block = _place(text, ratio.part)[1]
+        ours = _figure(block, ratio.ours)
+        theirs = _figure(block, ratio.theirs)
+        speed = theirs / ours if ratio.is_time else ours / theirs
+        lines.append([ratio.load, ratio.peer, rounded(speed)])
+    return _markdown(lines)
+
+
+def _figure(block: str, cell: Cell) -> float:
+    return float(_medians(block, cell.row)[cell.column].replace(",", ""))
+
+
+def _medians(block: str, row: str) -> dict[str, str]:
+    """The printed medians of a row in the block's table, by column."""
+    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in block.splitlines() if line.startswith("|")]
+    rows = {name: cells for name, *cells in lines}
+    _, *columns = lines[0]
+    return {column: cell.partition(" ")[0] for column, cell in zip(columns, rows[row], strict=True)}
 
 
 def _marker(name: str) -> str:
@@ -168,7 +191,7 @@ def _fill(texts: dict[str, str], name: str, block: str) -> None:
 
 
 def rewrite(root: Path, blocks: dict[str, str]) -> None:
-    """Write the blocks into their pages and renew the README's table, or write nothing if a block has no place.
+    """Write the blocks into their pages and renew the README's tables, or write nothing if a block has no place.
 
     A part's first comparison is added at the end of the benchmarks' page, which so needs no empty places.
     """
@@ -180,5 +203,6 @@ def rewrite(root: Path, blocks: dict[str, str]) -> None:
     # The README names this computer's cores, which must not label the figures of another computer.
     if any(part in blocks for part, _ in HEADLINES.values()):
         _fill(texts, "headlines", headlines(texts[PERFORMANCE]))
+    _fill(texts, "peers", peer_ratios(texts[PERFORMANCE] + texts[BENCHMARKS]))
     for page, text in texts.items():
         (root / page).write_text(text, encoding="utf-8")

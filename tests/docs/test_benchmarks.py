@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 from benchmarks import __main__ as bench
 from benchmarks import cluster, deep_flow, flow, futures, futures_flow, history, loops, pages, releases, word_tracker
+from benchmarks.peers import PEER_RATIOS
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
 from matchengine.exchange.codec import CommandType, unpack_batch
@@ -232,12 +233,16 @@ def earlier(tmp_path, monkeypatch):
     headline_rows = dict(pages.HEADLINES.values())
 
     def made_up(part):
+        cells = [cell for ratio in PEER_RATIOS if ratio.part == part for cell in (ratio.ours, ratio.theirs)]
+        columns = ["made up/s", *(cell.column for cell in cells)]
+        names = sorted({cell.row for cell in cells}) or headline_rows.get(part, ["a row"])
+
         async def rows(plan):
             async def measure(release):
                 rate = 7000 if release is releases.THIS else 3000
-                return {"made up/s": rate + 100 * plan.round, pages.MEDIAN: 5}
+                return dict.fromkeys(columns, rate + 100 * plan.round) | {pages.MEDIAN: 5}
 
-            for row in headline_rows.get(part, ["a row"]):
+            for row in names:
                 yield row, await (cluster.compared(plan, measure) if part in COMPARED else measure(releases.THIS))
 
         return rows
@@ -260,7 +265,7 @@ def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparison
     bench.main(["costs", "--write"])
     after = changed()
     comparisons = {f"beside_{part}": after[f"beside_{part}"] for part in COMPARED}
-    assert after.keys() | {"conditions", "latency"} == {"conditions", "headlines", *bench.PARTS, *comparisons}
+    assert after.keys() | {"conditions", "latency"} == {"conditions", "headlines", "peers", *bench.PARTS, *comparisons}
     assert after["headlines"].count("7,300 made up/s, 5.0 ms") == 2 * len(pages.HEADLINES)
     assert (tmp_path / "docs/reference/latency.svg").exists()
     assert "| 7,100 | 3,100 | 2.29 |" in comparisons.pop("beside_counts")
@@ -379,7 +384,7 @@ def blocks_of(page):
 def test_each_block_has_one_place():
     places = [name for page in pages.PAGES for name in blocks_of(page)]
     comparisons = {f"beside_{part}" for part in COMPARED} & {*places}
-    assert sorted(places) == sorted(["conditions", "headlines", *bench.PARTS, *comparisons])
+    assert sorted(places) == sorted(["conditions", "headlines", "peers", *bench.PARTS, *comparisons])
 
 
 def empty_tables(text):
@@ -397,6 +402,22 @@ def test_an_empty_table_would_be_noticed():
     assert empty_tables("<!-- make bench: book -->\n\n<!-- end -->")
     assert empty_tables(pages.table({}))
     assert empty_tables(pages.table({"theirs": ["needs Go"]}))
+
+
+def test_the_readme_has_the_ratios_of_the_figures_on_the_pages(changed, tmp_path):
+    pages.rewrite(tmp_path, {})
+    assert changed() == {}
+
+
+def test_a_ratio_to_a_peer_is_below_1_where_we_are_slower(changed, tmp_path):
+    times = [{"matchengine": 4, "lightmatchingengine": 8, "pyorderbook": 1}]
+    rates = [{"orders/s": ours, "etcd, puts/s": 2000} for ours in (900, 1500, 4000)]
+    order_book = pages.table({"an order, µs": times, "a cancel, µs": times})
+    pages.rewrite(tmp_path, {"order_book": order_book, "etcd": pages.table({"1 client": rates, "64 clients": rates})})
+    ratios = changed()["peers"]
+    assert "an order | lightmatchingengine | 2.0 |" in ratios
+    assert "a cancel | pyorderbook | 0.25 |" in ratios
+    assert "1 client | etcd's puts | 0.75 |" in ratios
 
 
 def test_the_readme_has_the_figures_of_the_page_for_both_backends():

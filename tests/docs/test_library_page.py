@@ -1,6 +1,6 @@
 """Everything that the library's pages show runs, prints what they say, and has no type error.
 
-``make wheel`` runs this for an installed package as well.
+The README's programs run here too.  ``make wheel`` runs this for an installed package as well.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pathlib import Path
 import grpc
 import pytest
 from tests.docs.page_blocks import run_by
+from tests.docs.readme_programs import PROGRAMS, output_of
 
 import matchengine
 from command_line import run_here
@@ -203,6 +204,14 @@ def test_nodes_accept_the_addresses_of_the_page(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "argv", ["node.py", "a"])
     runpy.run_path(str(tmp_path / "node.py"), run_name="__main__")
     assert [config.address for config in configs] == ["10.0.0.1:7000"]
+
+
+@pytest.mark.ci
+def test_the_programs_of_the_readme_print_what_it_says(tmp_path):
+    book, cluster, counter = PROGRAMS
+    for program in (book, cluster, counter):
+        assert output_of(program, PYTHON, tmp_path, SOURCES) == program.output
+    assert output_of(counter, PYTHON, tmp_path, SOURCES) == "7 9 12\n"
 
 
 def test_the_readme_and_the_example_show_the_same_counter():

@@ -1,8 +1,8 @@
 """Install packages in fresh environments, and use them there: ``make wheel`` does this with what it has built.
 
-Orders are traded on a node of each.  For the compiled wheel, the programs of the library's pages run as well, and
-type checkers read them.  The plain wheel is also run by pipx.  Where Go is present, the compiled wheel runs the
-demonstration on HashiCorp Raft.
+Orders are traded on a node of each.  For the compiled wheel, the programs of the README and of the library's pages run
+as well, and type checkers read the library's.  The plain wheel is also run by pipx.  Where Go is present, the compiled
+wheel runs the demonstration on HashiCorp Raft.
 
 python tests/house/try_packages.py PACKAGE...
 """

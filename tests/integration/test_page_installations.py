@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
+from tests.docs.readme_programs import PROGRAMS, output_of
 from uv import find_uv_bin
 
 from matchengine.cluster.processes import free_addresses
@@ -22,6 +23,7 @@ from waiting import until
 
 pytestmark = pytest.mark.ci
 
+COMMIT_ALL = "git init -q && git add . && git -c user.name=reader -c user.email=reader@example.org commit -qm x"
 ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")
 
 
@@ -61,33 +63,45 @@ def content_of(address):
 
 
 def test_the_demonstration_runs(reader):
-    demo, _, _ = run_by(__file__, "README.md")
+    _, demo, _, _ = run_by(__file__, "README.md")
     lines = printed(reader, demo.text)
     assert set(re.findall("[a-z]+", demo.output)) <= set(re.findall("[a-z]+", lines))
     assert lines.splitlines()[-1] == demo.output.splitlines()[-1]
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("source", ["checkout", "wheel"])
-def test_the_installation_of_the_readme_passes_its_tests_of_a_bot(reader, tmp_path, source):
-    _, install, tests = run_by(__file__, "README.md")
-    path = reader["cwd"]
+@pytest.mark.parametrize("source", ["checkout", "wheel", "git"])
+def test_the_installation_of_the_readme_runs_the_demonstration_and_the_examples(reader, tmp_path, source):
+    install, _, install_for_bots, tests = run_by(__file__, "README.md")
+    checkout = reader["cwd"]
     if source == "wheel":
         printed(reader, f"{sys.executable} -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .")
-        (path,) = path.glob("dist/*.whl")
+        (wheel,) = checkout.glob("dist/*.whl")
+        requirement = f"{wheel}[web]"
+    elif source == "git":
+        printed(reader, COMMIT_ALL)
+        requirement = f"matchengine[web] @ git+file://localhost{checkout}"
+    else:
+        requirement = f"{checkout}[web]"
     project = tmp_path / "project"
     project.mkdir()
+    in_project = reader | {"cwd": project}
+    printed(in_project, install.changed({"/path/to/matchengine[web]": requirement}).text)
+
+    assert "lost 0, doubled 0" in printed(in_project, ".venv/bin/matchengine demo --seconds 2 --rate 200")
+    for program in PROGRAMS:
+        assert output_of(program, project / ".venv/bin/python", project) == program.output
+
     (project / "test_bot.py").write_text(tests.text)
-    script = install.changed({"/path/to/matchengine": str(path)}).text
-    assert " 2 passed in " in printed(reader | {"cwd": project}, f"{script}pytest")
+    assert " 2 passed in " in printed(in_project, f"source .venv/bin/activate\n{install_for_bots.text}pytest")
     # The README's backtest needs this package too.
-    printed(reader | {"cwd": project}, ".venv/bin/python -c 'import time_machine'")
+    printed(in_project, ".venv/bin/python -c 'import time_machine'")
 
 
 def test_an_installation_from_git_starts_an_exchange_at_which_the_bot_buys(reader, tmp_path):
     install, run_bot = run_by(__file__, "docs/guides/install.md")
     checkout = reader["cwd"]
-    printed(reader, "git init -q && git add . && git -c user.name=reader -c user.email=reader@example.org commit -qm x")
+    printed(reader, COMMIT_ALL)
     # The example's ports may be in use here, and its past would take long without the kernel.
     edits = 's/^past.*/past = "1m"/; s/127.0.0.1"/127.0.0.1:0"/; /^.venue.$/a port = 0'
     smaller = f"matchengine init crypto crypto.toml && sed -i '{edits}' crypto.toml"

@@ -1,0 +1,89 @@
+"""Which figures the README compares with those of other programs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Cell:
+    """The place of a figure in the table of a part."""
+
+    row: str
+    column: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class PeerRatio:
+    """Our figure and a peer's, from one table and so from the same rounds."""
+
+    load: str
+    peer: str
+    part: str
+    ours: Cell
+    theirs: Cell
+    #: A time is better when it is lower, unlike a rate.
+    is_time: bool = False
+
+
+def _order_book(call: str, peer: str) -> PeerRatio:
+    return PeerRatio(
+        load=f"`OrderBook`, {call}",
+        peer=peer,
+        part="order_book",
+        ours=Cell(f"{call}, µs", "matchengine"),
+        theirs=Cell(f"{call}, µs", peer),
+        is_time=True,
+    )
+
+
+def _orders(clients: str) -> PeerRatio:
+    return PeerRatio(
+        load=f"binary order entry, {clients}",
+        peer="etcd's puts",
+        part="etcd",
+        ours=Cell(clients, "orders/s"),
+        theirs=Cell(clients, "etcd, puts/s"),
+    )
+
+
+def _store(callers: str, peer: str, *, row: str) -> PeerRatio:
+    return PeerRatio(
+        load=f"key-value writes, {callers}",
+        peer=peer,
+        part="store",
+        ours=Cell(f"{callers}: matchengine", "writes/s"),
+        theirs=Cell(f"{callers}: {row}", "writes/s"),
+    )
+
+
+def _service(workers: str) -> PeerRatio:
+    return PeerRatio(
+        load=f"a gRPC service, {workers}",
+        peer="raft-grpc-example (Go)",
+        part="hammer",
+        ours=Cell(f"{workers}: native backend", "words/s"),
+        theirs=Cell(f"{workers}: Go", "words/s"),
+    )
+
+
+#: Of several Python order books, or several settings of a peer, each row names the fastest for its load.
+PEER_RATIOS = (
+    _order_book("an order", "lightmatchingengine"),
+    _order_book("a cancel", "pyorderbook"),
+    PeerRatio(
+        load="the engine alone, in batches",
+        peer="exchange-core (Java), in one thread",
+        part="exchange_core",
+        ours=Cell("matchengine", "messages/s"),
+        theirs=Cell("exchange-core, in one thread", "messages/s"),
+    ),
+    _orders("1 client"),
+    _orders("64 clients"),
+    _store("1 caller", "etcd", row="etcd"),
+    _store("64 callers", "etcd", row="etcd"),
+    _store("1 caller", "PySyncObj, which does not sync", row="PySyncObj, no batches"),
+    _store("64 callers", "PySyncObj, which does not sync", row="PySyncObj, batches"),
+    _service("1 worker"),
+    _service("256 workers"),
+)
