@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 
 from matchengine.replication.contracts.backend import Outcome
-from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS, Levels
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.ingress import order_connection
-from matchengine.replication.ingress import order_connection as connection_watch
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import (
@@ -55,8 +54,12 @@ class Exchange:
         self.machine = SessionMachine(ExchangeStateMachine())
         self.index = 0
         self.written = b""
-        self.commands = GroupedCommands(lambda data, done: done(self.apply(data)), lambda: True, lambda send: send())
-        self.apply(raise_levels_envelope(Levels(2, 0)))
+        self.commands = GroupedCommands(
+            propose=lambda data, done: done(self.apply(data)),
+            level=lambda: self.machine.levels.library,
+            soon=lambda send: send(),
+        )
+        self.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
         self.apply(open_envelope("lister", 1))
         self.apply(command_envelope(1, 1, 0, pack_instrument("ACME", "0.01", "1")))
 
@@ -120,8 +123,8 @@ def test_the_limits_are_those_of_the_program():
         f"| {SLICE_BYTES:,} bytes | maximum response data in one REPORTS frame",
         f"| {order_connection.CONNECTION_LIMITS.unanswered} | maximum unanswered requests",
         f"| {order_connection.CONNECTION_LIMITS.unanswered_bytes:,} bytes | maximum size of those requests",
-        f"| {connection_watch.MAX_IDLE_S:g} s | time without an open session",
-        f"| {connection_watch.MAX_STUCK_S:g} s | time that a client may read nothing",
-        f"| {connection_watch.MAX_FAREWELL_S:g} s | time to close a connection",
+        f"| {order_connection.MAX_IDLE_S:g} s | time without an open session",
+        f"| {order_connection.MAX_STUCK_S:g} s | time that a client may read nothing",
+        f"| {order_connection.MAX_FAREWELL_S:g} s | time to close a connection",
     )
     assert [limit for limit in limits if limit not in PAGE] == []

@@ -10,11 +10,28 @@ from contextlib import suppress
 import pytest
 from tests.gateways.fix.fix_desk import RESET, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
+from async_waiting import until
 from fix_client import FixClient
 from matchengine.gateways.fix import execution, fix_session, trader
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
+
+
+async def until_no_order_is_open(client, reader):
+    async def have_ended():
+        await client.cancel(99)  # the exchange has the time from its commands
+        return not await reader.open_orders()
+
+    await until(have_ended, "the client's orders are cancelled")
+
+
+async def until_disconnected(client):
+    async def has_ended():
+        return await asyncio.to_thread(client.next) is None
+
+    with suppress(ConnectionResetError):
+        await until(has_ended, "the gateway closes the connection")
 
 
 async def test_orders_from_before_a_new_session_are_not_executed(gateway):
@@ -74,8 +91,12 @@ async def test_a_client_hears_more_than_the_gateway_can_repeat(gateway, monkeypa
         alice.messages.clear()
         alice.next_in = next_in
         await log_on(alice)
-        while len(alice.reported("0")) < len(names):
+
+        async def has_heard_all():
             await asyncio.to_thread(alice.expect, 1)
+            return len(alice.reported("0")) >= len(names)
+
+        await until(has_heard_all, "each order is reported again")
         assert sorted(alice.reported("0")) == names
 
 
@@ -91,8 +112,7 @@ async def test_orders_end_soon_after_the_connection_if_the_client_wants_that(gat
         alice.order("a", 1, "0.1", "1.00")
         await asyncio.to_thread(alice.expect, 1)
         alice.disconnect()
-        while await reader.open_orders():
-            await exchange[0].cancel(99)  # the exchange has the time from its commands
+        await until_no_order_is_open(exchange[0], reader)
 
 
 async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gateway, monkeypatch):
@@ -109,8 +129,7 @@ async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gate
         alice.order("a", 1, "0.1", "1.00")
         await asyncio.to_thread(alice.expect, 1)
         alice.send("5")
-        while await reader.open_orders():
-            await exchange[0].cancel(99)  # the exchange has the time from its commands
+        await until_no_order_is_open(exchange[0], reader)
 
 
 async def test_a_connection_from_before_another_gateway_had_the_session_keeps_nobody_out(gateway):
@@ -178,8 +197,6 @@ async def test_no_order_is_lost_by_an_unexpected_error(gateway, monkeypatch):
         with monkeypatch.context() as broken:
             broken.setattr(fix_session.FixSession, "receive", fail)
             alice.order("a", 1, "0.1", "1.00")
-            with suppress(ConnectionResetError):
-                while await asyncio.to_thread(alice.next) is not None:
-                    pass
+            await until_disconnected(alice)
         await log_on(alice)
         assert [each.get(11) for each in await asyncio.to_thread(alice.expect, 1)] == ["a"]

@@ -72,6 +72,19 @@ async def test_a_cancellation_is_told_without_the_journal_and_nothing_is_guessed
     assert [found[name] for name in names] == ["CANCELED", "4.00000000", "-1.00000000", "-1.00000000", 8]
 
 
+@pytest.mark.parametrize(
+    ("reports", "code"),
+    [
+        ([pb.Report(exec_type="9", account=7, reason="ACCOUNT_NOT_GRANTED")], -2015),
+        ([pb.Report(exec_type="r", account=7)], -2011),
+    ],
+)
+async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
+    with pytest.raises(ApiError) as caught:
+        await use(cancel_all, Gateway(reports))
+    assert caught.value.code == code
+
+
 async def test_an_amendment_does_not_wait_for_a_list_that_is_not_read_in_time():
     gateway = Gateway([report("5", "4", "4", order_qty="8", ord_type=pb.ORD_TYPE_STOP_LIMIT)])
     assert (await use(amend, gateway, 0, orderId="3", newQty="8"))["amendedOrder"]["qty"] == "8.00000000"

@@ -1,111 +1,110 @@
-"""The session for orders while the cluster has no leader, and what callers are told of it."""
+"""What a caller is told while the cluster commits nothing, and what then becomes of its order."""
 
+# ruff: noqa: F811 - arguments are fixtures
 import asyncio
-from types import SimpleNamespace
+import time
 
 import pytest
-from fake_markets import turns
-from test_order_methods import Gateway, use
+from tests.venue.server.conftest import backend_in_memory, exchange_node, serving  # noqa: F401 - fixtures
 
+from async_waiting import until
+from matchengine import BUY, ExchangeClient, ExchangeReader
+from matchengine.errors import MatchEngineError, UnknownOutcomeError
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.server.order_session import TIMEOUT_S, OrderSession
 from matchengine.gateways.web.server.parameters import Parameters
-from matchengine.gateways.web.spot.order_methods import cancel_all
 from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.contracts.backend import Failure
+from matchengine.replication.contracts.levels import DEADLINES, Levels
+from matchengine.replication.sessions.keyed import KEY_BYTES
+from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.cluster_pb2 import StatusResponse
-from matchengine.venue.client import gateway_client
-from matchengine.venue.client.order_wire import OrderWire
 
-CALL = Call(Parameters({}))
-REQUEST = pb.IdempotencyKey(), [pb.Command()]
+CALL = Call(Parameters({}), account=1)
+NAMES = ["a", "b", "c"]
+NOT_SENT = -1001
+UNKNOWN_OUTCOME = -1007
 
 
-class Cluster:
-    """Stands for the gateway's session: it opens when there is a leader, and gets no responses."""
+class Venue:
+    """A gateway's session at a node whose log is in memory."""
 
-    leader = "a:1"
-    streams = 1
-    has_deadlines = True
-
-    def __init__(self):
-        self.has_leader = asyncio.Event()
-        self.sent = 0
-        self.endings = []
+    def __init__(self, node):
+        self.address = node.served_at
+        self.backend = node.engine
+        self.session = OrderSession([self.address], "", ClusterIdentity(), MACHINE_CLOCK)
+        #: How far the event loop's clock is ahead, so that no test has to wait for a timeout.
         self.skipped_s = 0
-        self.session = self
-        self.driver = SimpleNamespace(is_over=False, has_stream_answered=True, end=self.endings.append)
-        self.channels = SimpleNamespace(get=lambda _address: None, expired=str)
-        self.orders = OrderSession([self.leader], "", ClusterIdentity(), MACHINE_CLOCK)
 
-    async def open(self):
-        await self.has_leader.wait()
+    def bid(self, name, call=CALL):
+        order = pb.NewOrder(text_id=name, symbol="ACME", side=BUY, quantity="1", price="10")
+        order.ord_type = pb.ORD_TYPE_LIMIT
+        order.time_in_force = pb.TIME_IN_FORCE_GTC
+        key = pb.IdempotencyKey(name=name.encode().ljust(KEY_BYTES), made_time=time.time_ns())
+        return self.session.send(call, key, [pb.Command(account=call.account, new_order=order)])
 
-    async def ask_leader(self, ask):
-        return await ask(self.leader)
-
-    async def close(self):
-        pass
-
-    async def submit(self, *_batch, **_options):
-        self.sent += 1
-        return asyncio.get_running_loop().create_future()
-
-    async def codes_after_timeout(self, count):
-        """Send requests, and let their time pass."""
-        responses = asyncio.gather(*(self.orders.send(CALL, *REQUEST) for _ in range(count)), return_exceptions=True)
-        await turns()
+    async def codes_in_outage(self, names):
+        """Send bids that time out, because the leader commits nothing.  The next leader lacks its last entries."""
+        self.backend.hold = True
+        responses = asyncio.gather(*map(self.bid, names), return_exceptions=True)
+        await until(lambda: self.backend.held, "the leader has an entry to commit")
         self.skipped_s += TIMEOUT_S
-        return [error.code for error in await responses]
+        errors = await responses
+        self.backend.hold = False
+        while self.backend.held:
+            _, done = self.backend.held.pop(0)
+            done(Failure(UnknownOutcomeError("leadership lost")))
+        return [error.code for error in errors]
+
+    async def drain(self):
+        """Wait until the session is open, and has sent all that it ever will."""
+
+        async def is_answered():
+            await self.session.probe()
+            return True
+
+        await until(is_answered, "a probe is answered", despite=MatchEngineError)
+
+    async def executed(self):
+        await self.drain()
+        async with ExchangeReader(self.address) as reader:
+            return [order.text_id for order in await reader.open_orders()]
 
 
 @pytest.fixture
-async def cluster(monkeypatch):
-    cluster = Cluster()
-
-    async def read_leader(wire, *_):
-        if cluster.has_deadlines:
-            wire.leader_clock.observe(0, 0, 0)
-        return StatusResponse()
-
-    loop = asyncio.get_running_loop()
-    real_time = loop.time
-    monkeypatch.setattr(loop, "time", lambda: real_time() + cluster.skipped_s)
-    monkeypatch.setattr(gateway_client, "SessionClient", lambda *_, **__: cluster)
-    monkeypatch.setattr(OrderWire, "read_leader", read_leader)
-    yield cluster
-    await cluster.orders.close()
+async def venue(serving, exchange_node, monkeypatch):
+    exchange_node.machine.levels = exchange_node.machine.newest_levels
+    async with serving(exchange_node, exchange_services):
+        async with ExchangeClient(exchange_node.served_at) as operator:
+            await operator.add_instrument("ACME", "1", "1")
+        venue = Venue(exchange_node)
+        monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: time.monotonic() + venue.skipped_s)
+        yield venue
+        await venue.session.close()
 
 
-async def test_no_order_is_sent_after_its_caller_has_given_up(cluster):
-    assert await cluster.codes_after_timeout(3) == [-1001] * 3
-    cluster.has_leader.set()
-    await turns()
+async def test_an_order_that_times_out_before_the_session_opens_is_never_sent(venue):
+    assert await venue.codes_in_outage(NAMES) == [NOT_SENT] * len(NAMES)
+    assert await venue.executed() == []
+
+
+async def test_an_order_whose_caller_has_given_up_is_never_sent(venue):
+    await venue.drain()
+    given_up = CALL._replace(deadline_s=asyncio.get_running_loop().time() - 1)
     with pytest.raises(ApiError, match="unable to process"):
-        await cluster.orders.send(CALL._replace(deadline_s=asyncio.get_running_loop().time() - 1), *REQUEST)
-    await turns()
-    assert cluster.sent == 0, "also if its caller has given up while something else was awaited"
-    assert (await cluster.codes_after_timeout(3), cluster.sent) == ([-1007] * 3, 3)
+        await venue.bid("late", given_up)
+    await venue.bid("timely")
+    assert await venue.executed() == ["timely"]
 
 
-@pytest.mark.parametrize("has_deadlines", [True, False])
-async def test_a_command_that_has_timed_out_stays_queued_only_if_it_has_a_deadline(cluster, has_deadlines):
-    cluster.has_deadlines = has_deadlines
-    cluster.has_leader.set()
-    assert await cluster.codes_after_timeout(1) == [-1007]
-    assert len(cluster.endings) == (0 if has_deadlines else 1)
-
-
-@pytest.mark.parametrize(
-    ("reports", "code"),
-    [
-        ([pb.Report(exec_type="9", account=7, reason="ACCOUNT_NOT_GRANTED")], -2015),
-        ([pb.Report(exec_type="r", account=7)], -2011),
-    ],
-)
-async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
-    with pytest.raises(ApiError) as caught:
-        await use(cancel_all, Gateway(reports))
-    assert caught.value.code == code
+@pytest.mark.parametrize(("library_level", "executed"), [(DEADLINES, NAMES), (DEADLINES - 1, [])])
+async def test_an_order_that_has_timed_out_is_resent_only_to_a_cluster_with_deadlines(
+    venue, exchange_node, library_level, executed
+):
+    exchange_node.machine.levels = Levels(library_level, NEWEST_LEVEL)
+    await venue.drain()
+    assert await venue.codes_in_outage(NAMES) == [UNKNOWN_OUTCOME] * len(NAMES)
+    assert await venue.executed() == executed
