@@ -1,5 +1,8 @@
 # Walks through all rows, and raises AssertionError where they contradict each other.  For tests: a sanitizer does not
 # see a row that is used after it was freed, nor one that is never freed.
+#
+# A message names an order by its id, an account or instrument by its number, a price level by its key, and any other
+# row by its slot.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
@@ -20,6 +23,7 @@ cdef inline int check_all(State* state) except -1:
     cdef uint32_t number, open_orders = 0
     cdef dict holds = {}
     cdef const Balance* balance
+    max_amount = integer_of(MAX_AMOUNT_UNITS) - 1
     for number in range(1, state.pools.instruments.used):
         _check_instrument(state, instrument_at(state, number), &found)
     _check_listed(state)
@@ -27,15 +31,19 @@ cdef inline int check_all(State* state) except -1:
         open_orders += _check_account(state, number, holds)
     for number in range(state.pools.balances.used):
         balance = balance_at(state, number)
-        _require(integer_of(balance.locked) == integer_of(balance.reserved) + holds.get(number, 0) // 2, "holds")
-        _require(balance.free < MAX_AMOUNT_UNITS and balance.locked < MAX_AMOUNT_UNITS, "balances")
+        locked = integer_of(balance.reserved) + holds.get(number, 0) // 2
+        _expect("balance", number, "locked", integer_of(balance.locked), locked)
+        _expect_within("balance", number, "free", integer_of(balance.free), 0, max_amount)
+        _expect_within("balance", number, "locked", locked, 0, max_amount)
     found.entries += _check_ladder(state, &state.endings, &state.pools.entries, &found)
     found.entries += _check_ladder(state, &state.timers, &state.pools.entries, &found)
-    _require(found.orders == open_orders == state.pools.orders.count, "orders")
-    _require(found.levels == state.pools.ladders.levels.count, "levels")
-    _require(found.forks == state.pools.ladders.forks.count, "forks")
-    _require(found.entries == state.pools.entries.count, "entries")
-    _require(found.terms == state.pools.terms.count and found.groups == state.pools.groups.count, "terms and groups")
+    _expect("pool", "orders", "count", state.pools.orders.count, found.orders)
+    _expect("all", "accounts", "open_orders", open_orders, found.orders)
+    _expect("pool", "levels", "count", state.pools.ladders.levels.count, found.levels)
+    _expect("pool", "forks", "count", state.pools.ladders.forks.count, found.forks)
+    _expect("pool", "entries", "count", state.pools.entries.count, found.entries)
+    _expect("pool", "terms", "count", state.pools.terms.count, found.terms)
+    _expect("pool", "groups", "count", state.pools.groups.count, found.groups)
     return 0
 
 
@@ -46,16 +54,24 @@ cdef inline int _check_listed(const State* state) except -1:
         instrument = instrument_at(state, number)
         tick_tables += instrument.tick_table != 0
         if instrument.rules[PHASE] != DELISTED:
-            _require(number == expected and instrument.older == older, "listed instruments")
+            _expect("instrument", older, "newer", expected, number)
+            _expect("instrument", number, "older", instrument.older, older)
             older = number
             expected = instrument.newer
-    _require(not expected and state.newest_instrument == older, "listed instruments")
-    return _require(tick_tables == state.pools.tick_tables.count, "tick tables")
+    _expect("instrument", older, "newer", expected, 0)
+    _expect("all", "instruments", "newest_instrument", state.newest_instrument, older)
+    return _expect("pool", "tick_tables", "count", state.pools.tick_tables.count, tick_tables)
 
 
-cdef inline int _require(bint holds, str subject) except -1:
-    if not holds:
-        raise AssertionError("the kernel's %s are inconsistent" % subject)
+cdef inline int _expect(str kind, name, str field, value, expected) except -1:
+    if value != expected:
+        raise AssertionError("kernel: %s %s: %s is %s, but should be %s" % (kind, name, field, value, expected))
+    return 0
+
+
+cdef inline int _expect_within(str kind, name, str field, value, low, high) except -1:
+    if not low <= value <= high:
+        raise AssertionError("kernel: %s %s: %s is %s, not from %s to %s" % (kind, name, field, value, low, high))
     return 0
 
 
@@ -70,13 +86,14 @@ cdef inline int _check_instrument(State* state, const Instrument* instrument, Ce
         waiting += _check_ladder(state, &instrument.inactive[side], &state.pools.orders, found)
         group = instrument.groups[side]
         while group:
-            _require(group_at(state, group).orders.best, "groups")
+            _expect("group", group, "being empty", group_at(state, group).orders.best == 0, False)
             hidden += _check_ladder(state, &group_at(state, group).orders, &state.pools.orders, found)
             found.groups, group = found.groups + 1, group_at(state, group).next
     found.orders += waiting + hidden
-    _require(waiting == instrument.waiting_orders and hidden == instrument.hidden_orders, "orders outside the book")
-    _require(found.day_orders == instrument.day_orders, "orders for the day")
-    return _require(found.auction_orders == instrument.auction_orders, "orders for auctions")
+    _expect("instrument", instrument.number, "waiting_orders", instrument.waiting_orders, waiting)
+    _expect("instrument", instrument.number, "hidden_orders", instrument.hidden_orders, hidden)
+    _expect("instrument", instrument.number, "day_orders", instrument.day_orders, found.day_orders)
+    return _expect("instrument", instrument.number, "auction_orders", instrument.auction_orders, found.auction_orders)
 
 
 cdef inline int64_t _check_ladder(State* state, const Ladder* ladder, const Pool* members, Census* found) except -1:
@@ -85,8 +102,11 @@ cdef inline int64_t _check_ladder(State* state, const Ladder* ladder, const Pool
     cdef const Level* level
     while slot:
         level = level_at(&state.pools.ladders, slot)
-        _require(level.better == better and find_level(&state.pools.ladders, ladder, level.key) == slot, "trees")
-        _require(not better or level_at(&state.pools.ladders, better).key < level.key, "keys")
+        _expect("price level", level.key, "better", level.better, better)
+        _expect("price level", level.key, "slot in the tree", find_level(&state.pools.ladders, ladder, level.key), slot)
+        better_key = level_at(&state.pools.ladders, better).key
+        if better and better_key >= level.key:
+            raise AssertionError("kernel: price level %s comes after %s, but keys must rise" % (level.key, better_key))
         _check_queue(state, slot, members, found)
         found.levels, found.forks, count = found.levels + 1, found.forks + (better != 0), count + level.count
         better, slot = slot, level.worse
@@ -101,18 +121,23 @@ cdef inline int _check_queue(State* state, uint32_t number, const Pool* members,
     cdef const Order* order
     while slot:
         place = <const Place*> row_at(members, slot)
-        _require(place.level == number and place.before == before, "queues")
+        _expect("queue member", slot, "level", place.level, number)
+        _expect("queue member", slot, "before", place.before, before)
         if members == &state.pools.orders:
             order = order_at(state, slot)
-            _require(0 < order.shown <= order.leaves and names.find_order_id(state, order.order_id) == slot, "orders")
+            _expect_within("order", order.order_id, "shown", order.shown, 1, order.leaves)
+            _expect("order", order.order_id, "slot by order id", names.find_order_id(state, order.order_id), slot)
             shown += order.shown
             leaves += order.leaves
             found.terms += order.terms != 0
             found.auction_orders += order.auction != 0
             found.day_orders += order.marks & FOR_THE_DAY
         before, slot, count = slot, place.behind, count + 1
-    _require(0 < count == level.count and before == level.last, "queues")
-    return _require(shown == level.shown and leaves == level.leaves, "totals")
+    _expect("price level", level.key, "being empty", count == 0, False)
+    _expect("price level", level.key, "count", level.count, count)
+    _expect("price level", level.key, "last", level.last, before)
+    _expect("price level", level.key, "shown", integer_of(level.shown), integer_of(shown))
+    return _expect("price level", level.key, "leaves", integer_of(level.leaves), integer_of(leaves))
 
 
 cdef inline int64_t _check_account(State* state, uint32_t number, dict holds) except -1:
@@ -124,9 +149,12 @@ cdef inline int64_t _check_account(State* state, uint32_t number, dict holds) ex
     cdef const Order* leg
     while slot:
         order = order_at(state, slot)
-        _require(order.account == number and names.find_order(state, account.number, order.cl_ord_id) == slot, "names")
-        _require(not order.ending or entry_at(state, order.ending).subject == slot, "endings")
-        _require(not order.marks & HOLDS_NOTHING, "marks")
+        _expect("order", order.order_id, "account", order.account, number)
+        named = names.find_order(state, account.number, order.cl_ord_id)
+        _expect("order", order.order_id, "slot by client id", named, slot)
+        if order.ending:
+            _expect("order", order.order_id, "slot in its ending", entry_at(state, order.ending).subject, slot)
+        _expect("order", order.order_id, "HOLDS_NOTHING", order.marks & HOLDS_NOTHING, 0)
         hold = integer_of(larger(reserve.own_hold(state, order), reserve.leg_hold(state, order)))
         holds[order.balance] = holds.get(order.balance, 0) + hold * (1 if terms_of(state, order).oco_leg else 2)
         if order.position:
@@ -136,10 +164,11 @@ cdef inline int64_t _check_account(State* state, uint32_t number, dict holds) ex
             twice[order.position, order.side] = twice.get((order.position, order.side), 0) + common
         else:
             position = names.find_position(state, number, order.instrument)
-            _require(not position_at(state, position).is_complete, "positions")
+            _expect("order", order.order_id, "position.is_complete", position_at(state, position).is_complete, False)
         count, slot = count + 1, order.older
     for (slot, side), leaves in opened.items():
-        _require(integer_of(position_at(state, slot).open[side]) == leaves, "open quantities")
-        _require(2 * integer_of(position_at(state, slot).counted_twice[side]) == twice[slot, side], "OCO quantities")
-    _require(count == account.open_orders, "accounts")
+        _expect("position and side", (slot, side), "open", integer_of(position_at(state, slot).open[side]), leaves)
+        counted_twice = integer_of(position_at(state, slot).counted_twice[side])
+        _expect("position and side", (slot, side), "2 * counted_twice", 2 * counted_twice, twice[slot, side])
+    _expect("account", account.number, "open_orders", account.open_orders, count)
     return count
