@@ -44,6 +44,7 @@ LEVELS = [
     Levels(6, 9),
     Levels(7, 10),
     Levels(7, 11),
+    Levels(7, 12),
 ]
 SECOND_NS = 1_000_000_000
 OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)

@@ -19,6 +19,7 @@ from pathlib import Path
 import stored_candles
 import stored_futures
 import stored_machines
+import stored_markets
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
@@ -188,6 +189,7 @@ def write(folder):
         stored_machines.write(folder, engine)
     stored_futures.write(folder)
     stored_candles.write(folder)
+    stored_markets.write(folder)
     stored_venue.write_test_venue(folder)
     stored_venue.write_extended_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
@@ -260,6 +262,7 @@ KINDS = {
     **stored_futures.KINDS,
     **stored_candles.KINDS,
     **stored_machines.KINDS,
+    **stored_markets.KINDS,
 }
 
 

@@ -341,6 +341,45 @@ async def ask_till(folder):
     return found
 
 
+# --- a user's machine, with its state in a file ---------------------------------------------------
+
+
+class Diary:
+    """Appends each command to its file, and answers with the whole file."""
+
+    def __init__(self, file):
+        self.file = file
+
+    def apply(self, entries):
+        return [self.append(entry.data) for entry in entries]
+
+    def append(self, data):
+        content = self.file.read_bytes() + data
+        self.file.write_bytes(content)
+        return content
+
+    def snapshot(self):
+        return iter([self.file.read_bytes()])
+
+    def restore(self, chunks):
+        self.file.write_bytes(b"".join(chunks))
+
+
+async def append_to_diary(folder, text):
+    async with running(folder / "diary", Diary(folder / "diary.txt")) as (_, client):
+        return (await client.apply(text.encode())).decode()
+
+
+async def write_diary(folder):
+    (folder / "diary.txt").write_text("initial")
+    await append_to_diary(folder, " stored")
+
+
+async def ask_diary(folder):
+    """There is no snapshot, so only the stored initial state keeps the replay from doubling the first command."""
+    return {"content": await append_to_diary(folder, " new")}
+
+
 # --- all ---------------------------------------------------------------------------------------
 
 
@@ -351,6 +390,7 @@ def write(folder, engine):
         asyncio.run(write_store(folder))
         asyncio.run(write_readings(folder))
         asyncio.run(write_till(folder))
+        asyncio.run(write_diary(folder))
 
 
 def ask(questions, exchange, **more):
@@ -363,4 +403,5 @@ KINDS = {
     "machine with classes on hashicorp": partial(ask, ask_ledger, engine="hashicorp"),
     "machine with integers among floats": partial(ask, ask_readings),
     "machine with request ids": partial(ask, ask_till),
+    "machine with its state in a file": partial(ask, ask_diary),
 }

@@ -171,8 +171,10 @@ def grpc_names():
 
 
 def routes():
-    """Those of the web gateway, and the methods of its WebSocket for requests."""
+    """Those of the web gateway, and the methods of its WebSockets for requests."""
     if make_application := find("matchengine.web.application:make_application"):
         for route in make_application(mock.Mock()).routes:
             yield route.path, sorted(getattr(route, "methods", None) or ["WebSocket"])
         yield "/ws-api/v3", [each.name for each in find("matchengine.web.operations:OPERATIONS") if each.name]
+    if operations := find("matchengine.gateways.web.futures.operations:FUTURES_OPERATIONS"):
+        yield "/ws-fapi/v1", [each.name for each in operations if each.name]

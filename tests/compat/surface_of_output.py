@@ -11,8 +11,10 @@ import subprocess
 import tomllib
 
 import msgspec
-from exchange_under_test import get, lines_of
+from exchange_under_test import get, lines_of, must
 from surface_of_code import commands, find
+
+from matchengine.cluster.processes import free_addresses
 
 #: Each gets ``--json``, and the address of the node.
 CALLS = """
@@ -375,7 +377,7 @@ def venue_answers(exchange):
 
 
 def control_answers(exchange):
-    """Of a strict test venue, of its controls, and of the metrics port of an archive that follows it."""
+    """Of a strict test venue, of its controls, and of the metrics of an archive and of both gateways beside it."""
     if not flags_of("test now"):
         return
     (exchange.directory / "venue.toml").write_text(TEST_VENUE)
@@ -383,8 +385,22 @@ def control_answers(exchange):
     archive = exchange.start(f"archive --dir archive --probes {exchange.metrics} --addresses {exchange.address}")
     yield from printed(exchange, CONTROL_CALLS.split("\n"))
     yield from requested(exchange, ready, CONTROL_REQUESTS)
-    exchange.until(lambda: get(exchange.metrics, "/readyz")[0] == 200, archive)
-    yield from metrics(get(exchange.metrics, "/metrics")[1])
+    yield from metrics_when_ready(exchange, archive, exchange.metrics)
+    yield from gateway_metrics(exchange)
+
+
+def gateway_metrics(exchange):
+    must(exchange.run("access key 1"))
+    for command in ("web", "fix --session ALICE=1"):
+        listen, probes = free_addresses(2)
+        gateway = exchange.start(f"{command} --listen {listen} --probes {probes} --addresses {exchange.address}")
+        for name, facts in metrics_when_ready(exchange, gateway, probes):
+            yield f"{name} of {command.split()[0]}", facts
+
+
+def metrics_when_ready(exchange, process, probes):
+    exchange.until(lambda: get(probes, "/readyz")[0] == 200, process)
+    return metrics(get(probes, "/metrics")[1])
 
 
 def requested(exchange, ready, lines):

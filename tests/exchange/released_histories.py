@@ -12,9 +12,10 @@ from hashlib import sha256
 from random_histories import Batch, Restore, Rise, events
 from random_money import MoneyMarket
 
-from matchengine.exchange.levels import BALANCES, FREEZES
+from matchengine.exchange.levels import BALANCES, FREEZES, FUNDING_GROUPS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.money_codec import pack_freeze
+from matchengine.exchange.money_codec import pack_freeze, pack_funding
+from matchengine.exchange.types import MovementKind, Side
 
 #: The number of histories, by their first and last level.
 COUNTS = {
@@ -36,6 +37,8 @@ COUNTS = {
     (9, 10): 8,
     (11, 11): 24,
     (10, 11): 8,
+    (12, 12): 24,
+    (11, 12): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [
@@ -45,20 +48,28 @@ HISTORIES = [
 ]
 
 
-class FreezingMarket(MoneyMarket):
-    """Operators also freeze and unfreeze accounts."""
+class OperatedMarket(MoneyMarket):
+    """Operators also freeze and unfreeze accounts, and send fundings in groups."""
 
     def aside(self, engine, time):
         yield from super().aside(engine, time)
         if engine.level >= FREEZES and self.chance.random() < 0.2:
             yield pack_freeze(self.pick(self.accounts), is_frozen=self.chance.random() < 0.7), time
+        if engine.level >= FUNDING_GROUPS and self.has_assets and self.chance.random() < 0.2:
+            yield self._funding_group(engine), time
+
+    def _funding_group(self, engine):
+        kinds = (MovementKind.DEPOSIT, MovementKind.TRANSFER, MovementKind.WITHDRAWAL_RESERVED)
+        side = self.pick(list(Side))
+        requests = [self._request(engine, self.pick(self.accounts), side, self.pick(kinds)) for _ in range(3)]
+        return pack_funding(requests, all_or_nothing=True)
 
 
 def digest(build, first, last, seed):
     """The digest of all answers, notices, book updates, phases, snapshots and state hashes of a history."""
     engine, told = build(level=first, is_recorded=True), sha256()
     recorded = []
-    options = {"market_type": partial(FreezingMarket, recorded=recorded)} if last >= BALANCES else {}
+    options = {"market_type": partial(OperatedMarket, recorded=recorded)} if last >= BALANCES else {}
     for event in events(seed, engine, last, **options):
         if isinstance(event, Rise):
             engine.raise_level(event.level)
