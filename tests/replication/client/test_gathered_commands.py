@@ -112,3 +112,34 @@ async def test_closing_ends_the_calls_in_flight_and_those_that_wait(client):
         await asyncio.sleep(0)
     await client.close()
     assert set(map(type, await calls)) == {StoppedError}
+
+
+@pytest.mark.skipif(not hasattr(asyncio, "eager_task_factory"), reason="eager tasks need Python 3.12")
+async def test_with_eager_tasks_a_batch_that_fails_at_once_holds_up_no_others(client):
+    await client.close()
+    asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
+    try:
+        for _ in range(3):
+            with pytest.raises(StoppedError):
+                await client.apply(b"a")
+    finally:
+        asyncio.get_running_loop().set_task_factory(None)
+
+
+@pytest.mark.parametrize("turns", range(4))
+async def test_slices_say_that_a_command_was_not_sent_only_if_it_has_no_effect(cluster, client, turns, monkeypatch):
+    async def first_slice():
+        return await anext(client.slices(b"b"))
+
+    loop = asyncio.get_running_loop()
+    earlier = asyncio.create_task(client.apply(b"a"))
+    sliced = asyncio.create_task(first_slice())
+    loop.call_soon(setattr, client, "timeout_s", 120)
+    client.timeout_s = 0.5
+    for _ in range(1 + turns):
+        await asyncio.sleep(0)
+    clock = loop.time
+    monkeypatch.setattr(loop, "time", lambda: clock() + 0.5)
+    _, outcome = await asyncio.gather(earlier, sliced, return_exceptions=True)
+    await client.apply(b"c")
+    assert isinstance(outcome, NotSentError) == (b"b" not in cluster.recorder.commands)

@@ -130,3 +130,24 @@ async def test_new_queries_do_not_wait_behind_requests_that_hang(nodes, monkeypa
     (new,) = nodes.ask(b"c")
     (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))
     assert await new == b"C"
+
+
+async def test_a_request_that_a_closed_channel_cancels_ends_its_callers_and_holds_up_no_others(nodes):
+    callers = nodes.ask(b"a", b"b")
+    (await nodes.expect(b"a", b"b")).cancel()
+    assert set(map(type, await asyncio.gather(*callers, return_exceptions=True))) == {StoppedError}
+    nodes.ask(b"c", b"d")
+    await nodes.expect(b"c", b"d")
+
+
+async def test_after_an_older_node_queries_go_singly_for_a_while(nodes, monkeypatch):
+    monkeypatch.setattr(gathered_queries, "_UNGATHERED_S", LONG_S)
+    nodes.ask(b"a", b"b")
+    (await nodes.expect(b"a", b"b")).set_result(QueryResponse(answer=b"A"))
+    await nodes.expect(b"b")
+    nodes.ask(b"c", b"d")
+    await nodes.expect(b"c")
+    await nodes.expect(b"d")
+    monkeypatch.setattr(gathered_queries, "_UNGATHERED_S", 0)
+    nodes.ask(b"e", b"f")
+    await nodes.expect(b"e", b"f")

@@ -125,3 +125,18 @@ async def test_too_many_queries_are_refused(serving):
     async with serving() as (_, ask):
         with pytest.raises(grpc.aio.AioRpcError, match="further: 128 queries are above the limit of 127"):
             await ask(*[COPY] * 129)
+
+
+async def test_queries_in_flight_are_answered_while_the_session_closes(serving, monkeypatch):
+    async with serving() as (node, _), Client(node.config.address, timeout_s=TIMEOUT_S) as client:
+        close_session = client.session.close
+
+        async def close_slowly():
+            await asyncio.wait(queries)
+            await close_session()
+
+        monkeypatch.setattr(client.session, "close", close_slowly)
+        expected = await client.query(COPY)
+        queries = [asyncio.create_task(client.query(COPY)) for _ in range(3)]
+        await asyncio.sleep(0)
+    assert await asyncio.gather(*queries) == [expected] * 3

@@ -136,11 +136,12 @@ class Client(SessionClient[bytes, bytes]):
     async def close(self) -> None:
         """Close the watches, the session and the connections."""
         self._watches.close()
-        await self._queries.stop(StoppedError("the client was closed"))
         try:
-            await super().close()
+            await self.session.close()  # queries in flight may still get their answers meanwhile
         finally:
             await self._commands.close()
+            await self._queries.stop(StoppedError("the client was closed"))
+            await self.nodes.close()
 
     def check(self, command: bytes) -> None:
         """Raise TypeError if the command is not ``bytes``, and RefusedError if it is too large for a log entry.
@@ -192,10 +193,12 @@ class Client(SessionClient[bytes, bytes]):
             raise error_of(error) from error
 
     async def _submit(
-        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool
+        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
     ) -> asyncio.Future[bytes]:
         self.session.require_open()
-        return await self._commands.submit(command, heard, keeps=keeps)
+        if self._commands.has_waiting:
+            return await self._commands.submit(command, heard, keeps=keeps, timeout_s=timeout_s)
+        return await super()._submit(command, heard, keeps=keeps, timeout_s=timeout_s)
 
     async def query(self, request: bytes) -> bytes:
         """Run a linearizable query on any node, and return the machine's answer.

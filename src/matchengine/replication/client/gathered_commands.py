@@ -63,8 +63,8 @@ class _Submission(Call[None]):
 
     __slots__ = ("_ticket", "command")
 
-    def __init__(self, command: bytes, ticket: Ticket[bytes]) -> None:
-        super().__init__(inf, _room_for(command))
+    def __init__(self, command: bytes, ticket: Ticket[bytes], timeout_s: float) -> None:
+        super().__init__(timeout_s, _room_for(command))
         self.command = command
         self._ticket = ticket
 
@@ -84,6 +84,11 @@ class GatheredCommands:
         self._session = session
         self._gathering = Gathering[_Caller](self._send, max_room=window if window < WINDOW else _BATCH_ROOM)
 
+    @property
+    def has_waiting(self) -> bool:
+        """Whether a command that went straight to the session would overtake others."""
+        return self._gathering.has_waiting
+
     def add(self, command: bytes, timeout_s: float) -> CommandCall:
         """Queue a valid command; the future of the call gets its answer."""
         call = CommandCall(command, timeout_s)
@@ -91,13 +96,11 @@ class GatheredCommands:
         return call
 
     async def submit(
-        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool
+        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None
     ) -> asyncio.Future[bytes]:
         """See :meth:`ClientSession.submit`; the command does not overtake those that wait for a batch."""
-        if not self._gathering.has_waiting:
-            return await self._session.submit(command, heard, keeps=keeps)
         answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        submission = _Submission(command, Ticket(answer, heard, keeps=keeps))
+        submission = _Submission(command, Ticket(answer, heard, keeps=keeps), inf if timeout_s is None else timeout_s)
         self._gathering.add(submission)
         await submission.future
         return answer

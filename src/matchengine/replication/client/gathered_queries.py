@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from math import inf
 from typing import Final, Protocol
 
 from matchengine.errors import MatchEngineError, RefusedError
@@ -21,6 +22,9 @@ from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
 MAX_GATHERED: Final = 120
 #: A larger query gets a request of its own, so that a full request fits into a message of the stream of reads.
 MAX_QUERY_BYTES: Final = 1536
+#: An older node answers only the first query of a request, which costs the others a round trip.  So queries go singly
+#: for this time, after which the nodes may have been upgraded.
+_UNGATHERED_S: Final = 10.0
 
 #: A query's answer; None if the query has to be sent in a request of its own.
 _Answer = bytes | None
@@ -58,6 +62,7 @@ class GatheredQueries:
         self._callers = 0
         #: When each gathered request in flight was sent, oldest first.
         self._sent_s: list[float] = []
+        self._met_older_node_s = -inf
 
     async def ask(self, data: bytes, timeout_s: float) -> bytes:
         """The machine's answer to one query."""
@@ -84,11 +89,15 @@ class GatheredQueries:
 
     def _may_gather(self, data: object) -> bool:
         is_small = isinstance(data, bytes) and len(data) <= MAX_QUERY_BYTES
-        return self._callers > 1 and is_small and not self._is_stalled()
+        if self._callers == 1 or not is_small:
+            return False
+        now_s = asyncio.get_running_loop().time()
+        has_older_node = now_s - self._met_older_node_s < _UNGATHERED_S
+        return not (has_older_node or self._is_stalled(now_s))
 
-    def _is_stalled(self) -> bool:
+    def _is_stalled(self, now_s: float) -> bool:
         """Requests can hang on a dead connection until their timeout, while a new request would find another way."""
-        return bool(self._sent_s) and asyncio.get_running_loop().time() - self._sent_s[0] >= ATTEMPT_S
+        return bool(self._sent_s) and now_s - self._sent_s[0] >= ATTEMPT_S
 
     async def _send(self, queries: list[_Query]) -> Sequence[_Query]:
         """Send one request; returns the queries that the node has left for a later one."""
@@ -102,9 +111,10 @@ class GatheredQueries:
             _send_singly(queries)
             return ()
         if not response.answers:
-            # There was only one query, or the node is older and has ignored the others.
             first.succeed(response.answer)
-            _send_singly(further)
+            if further:  # the node is older, and has ignored them
+                self._met_older_node_s = asyncio.get_running_loop().time()
+                _send_singly(further)
             return ()
         for position, text in response.refusals.items():
             queries[position].fail(RefusedError(text))

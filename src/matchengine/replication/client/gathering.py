@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from math import inf
 from typing import Any, Final, Generic, TypeVar
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import MatchEngineError, StoppedError
 
 #: The client can read one answer while the cluster executes another batch.
 MAX_IN_FLIGHT: Final = 2
@@ -67,7 +67,7 @@ class Gathering(Generic[C]):
         self._waiting: deque[C] = deque()
         #: How much of a batch those need.
         self._needed = 0
-        self._in_flight: dict[asyncio.Task[Any] | None, list[C]] = {}
+        self._in_flight: dict[asyncio.Task[None], list[C]] = {}
         #: How many of those tasks have not begun to run.
         self._starting = 0
         self._is_sending_soon = False
@@ -97,12 +97,10 @@ class Gathering(Generic[C]):
         for caller in self._callers():
             caller.fail(error)
         self._set_timer(inf)
-        if tasks := [*filter(None, self._in_flight)]:
+        if tasks := [*self._in_flight]:
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
-        self._in_flight.clear()
-        self._starting = 0
 
     # --- batches ---------------------------------------------------------------------------
 
@@ -119,9 +117,12 @@ class Gathering(Generic[C]):
     def _send(self) -> None:
         self._is_sending_soon = False
         while self._waiting and self._may_send() and (callers := self._next_callers()):
-            self._in_flight[asyncio.get_running_loop().create_task(self._execute(callers))] = callers
             self._starting += 1
+            task = asyncio.get_running_loop().create_task(self._execute(callers))
+            self._in_flight[task] = callers
+            task.add_done_callback(self._end_batch)
         if not self._in_flight:
+            self._starting = 0  # a task may have been cancelled before it began
             self._set_timer(inf)
 
     def _next_callers(self) -> list[C]:
@@ -146,9 +147,14 @@ class Gathering(Generic[C]):
         else:
             self._waiting.extendleft(reversed(again))
             self._needed += sum(caller.room for caller in again)
-        del self._in_flight[asyncio.current_task()]
-        if not self._is_sending_soon:
-            self._send_soon()
+
+    def _end_batch(self, task: asyncio.Task[None]) -> None:
+        """Free the batch's place.  The task cannot do that itself: an eager one may end before it has the place."""
+        callers = self._in_flight.pop(task)
+        if task.cancelled():  # gRPC cancels the calls of a channel that is closed
+            for caller in callers:
+                caller.fail(StoppedError("the client was closed"))
+        self._send()
 
     # --- time limits -----------------------------------------------------------------------
 

@@ -647,8 +647,12 @@ class SessionClient(Generic[C, A]):
         self.check(command)
         return await self._submit(command, None, keeps=True)
 
-    async def _submit(self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool) -> asyncio.Future[A]:
-        return await self.session.submit(command, heard, keeps=keeps)
+    async def _submit(
+        self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
+    ) -> asyncio.Future[A]:
+        """Raises TimeoutError only if the command has not been queued."""
+        async with asyncio.timeout(timeout_s):
+            return await self.session.submit(command, heard, keeps=keeps)
 
     async def apply(self, command: C) -> A:
         """Send one command and return its response.
@@ -678,10 +682,11 @@ class SessionClient(Generic[C, A]):
         self.check(command)
         queue: asyncio.Queue[Any] = asyncio.Queue()
         future: asyncio.Future[A] | None = None
+        deadline_s = asyncio.get_running_loop().time() + self.timeout_s
         try:
-            async with asyncio.timeout(self.timeout_s):
-                future = await self._submit(command, queue.put_nowait, keeps=False)
-                future.add_done_callback(lambda _: queue.put_nowait(None))
+            future = await self._submit(command, queue.put_nowait, keeps=False, timeout_s=self.timeout_s)
+            future.add_done_callback(lambda _: queue.put_nowait(None))
+            async with asyncio.timeout_at(deadline_s):
                 response = await queue.get()
             while response is not None:
                 yield self.session.wire.answer(response)
