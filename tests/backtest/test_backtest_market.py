@@ -1,6 +1,8 @@
 """The venue that a backtest makes of the names of files and of its options."""
 
+from contextlib import closing
 from decimal import Decimal
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -9,6 +11,7 @@ from matchengine.backtest.file_symbols import MIN_NOTIONALS, files_by_pair
 from matchengine.backtest.market import market_of_candles, market_of_venue_file
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.errors import InputError
+from matchengine.gateways.web.server import connection_limits
 from matchengine.venue_file.model import NO_SETTINGS, FuturesSettings
 from signed_requests import rest_request
 
@@ -106,6 +109,20 @@ def test_an_order_below_the_minimum_is_refused():
     with SteppedVenue.of(market.file, market.start_ms) as venue:
         refusal = ask(venue, "POST", "order", symbol="BTCUSDC", side="BUY", type="MARKET", quantity="0.00001")
     assert refusal["msg"] == "Filter failure: NOTIONAL"
+
+
+@pytest.mark.ci
+def test_real_time_closes_no_silent_connection(monkeypatch):
+    monkeypatch.setattr(connection_limits, "_HEAD_TIMEOUT_S", 0)
+    monkeypatch.setattr(connection_limits, "_IDLE_TIMEOUT_S", 0)
+    market, _ = market_of(candles("BTCUSDT.csv"))
+    venue = SteppedVenue.of(market.file, market.start_ms)
+    with venue, closing(HTTPConnection(venue.url.removeprefix("http://"), timeout=60)) as connection:
+        connection.connect()
+        for _ in range(2):
+            venue.advance(seconds=5)
+            connection.request("GET", "/api/v3/ping")
+            assert connection.getresponse().read() == b"{}"
 
 
 def test_the_start_points_to_funds_where_the_default_is_a_fortune():

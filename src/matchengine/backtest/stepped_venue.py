@@ -33,7 +33,7 @@ class SteppedVenue(Venue):
         """The venue of a file that is read already.  Its journal lasts for a run of any length."""
         venue = cls()
         up = replace(file.up, clock_start=start_ms * NS_IN_MS, clock_speed=0, journal_size=0, journal_days=0)
-        venue._file = replace(file, up=up, has_served_past=True)
+        venue._file = replace(file, up=up, is_for_backtest=True)
         return venue
 
     def open(self) -> None:

@@ -256,7 +256,7 @@ class EmbeddedVenue(DeclaredVenue):
         certificate = certificate_in(str(https)) if https else None
         await clock.advance_to(stored_time_ns(self.directory))
         for candles in self.candle_flows():
-            candles.may_serve_past = self.file.has_served_past
+            candles.may_serve_past = self.file.is_for_backtest
         await self._trade_the_past(node.config, clock.now_ns)
         stack.push_async_callback(node.stop, has_clients=False)
         await node.start()
@@ -307,6 +307,7 @@ class EmbeddedVenue(DeclaredVenue):
             stop_timeout_s=0,
             direct=direct,
             foreign_keys=self.foreign_keys,
+            has_timeouts=not self.file.is_for_backtest,
         )
         self._flush_proxy = await stack.enter_async_context(proxy)
         controls = control_operations(self.controls, self.views, self.advances)

@@ -260,8 +260,8 @@ class VenueFile(msgspec.Struct, frozen=True):
     min_decimals: dict[str, int] = {}
     #: Lets a test venue's flows act as they do in real time, for our own tests of that.  No key of a file sets it.
     has_live_flows: bool = False
-    #: Lets a new test venue trade only the end of its files' past, as a backtest does.  No key of a file sets it.
-    has_served_past: bool = False
+    #: Such a test venue trades only the end of its files' past, and closes no silent connection.  No key sets it.
+    is_for_backtest: bool = False
 
     @property
     def contract_asset(self) -> str:

@@ -147,8 +147,6 @@ class Traffic:
             if connection.type == socket.SOCK_STREAM and place not in self._own_places:
                 self._expect(connection, _REST_OF_RESPONSE_S)
             return connect(connection, address)
-        # The venue closes a new connection that is silent during a long advance.
-        self._clock.catch_up_for_read()
         self._inboxes[connection] = Inbox(self._clock)
         return connect(connection, address)
 

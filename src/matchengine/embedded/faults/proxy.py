@@ -59,12 +59,14 @@ async def proxying(
     stop_timeout_s: float = _STOP_TIMEOUT_S,
     direct: DirectRequests | None = None,
     foreign_keys: ForeignKeys | None = None,
+    *,
+    has_timeouts: bool = True,
 ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
     """Stand before the gateway at host:port during the block.  Then requests have ``stop_timeout_s`` to finish.
 
     The block gets a function that waits until the proxy has passed on what the gateway has sent on WebSockets.
     A gateway in this event loop gets its REST requests through ``direct``.  ``foreign_keys`` signs for keys that the
-    gateway does not know.
+    gateway does not know.  For ``has_timeouts``, see :func:`serving_http`.
     """
     keys = foreign_keys or ForeignKeys()
     connections: dict[HttpConnection, BotConnection] = {}
@@ -109,7 +111,8 @@ async def proxying(
         timeout=aiohttp.ClientTimeout(),
         middlewares=[_keep_refusal],
     )
-    async with session, serving_http(listening, answer, stop_timeout_s, certificate=certificate):
+    server = serving_http(listening, answer, stop_timeout_s, certificate=certificate, has_timeouts=has_timeouts)
+    async with session, server:
         try:
             yield flush
         finally:

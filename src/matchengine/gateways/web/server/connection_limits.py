@@ -31,6 +31,8 @@ _HEAD_TIMEOUT_S: Final = 10.0
 #: How long a connection is kept between two requests.  A client that polls at just this interval would now and then
 #: send into a connection that is being closed, so it is long, and no round number.
 _IDLE_TIMEOUT_S: Final = 620
+#: Stands for no timeout, which aiohttp does not offer.
+_YEAR_S: Final = 365 * 86_400
 _MAX_LINE_BYTES: Final = 16 * 1024
 #: What a client may send before its request begins.  The body can arrive together with the head.
 _MAX_EARLY_BYTES: Final = 96 * 1024
@@ -46,10 +48,13 @@ async def serving_http(
     most_of_client: int = MAX_CONNECTIONS,
     certificate: ssl.SSLContext | None = None,
     on_full: Callable[[], None] = lambda: None,
+    *,
+    has_timeouts: bool = True,
 ) -> AsyncIterator[None]:
     """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish.
 
     ``on_full()`` is called for each request that is refused because there are too many connections.
+    Without ``has_timeouts``, a silent connection stays open.
     """
     loop = asyncio.get_running_loop()
     connections = _OpenConnections(most_of_client)
@@ -75,12 +80,12 @@ async def serving_http(
             requests.remove(task)
 
     def connect() -> asyncio.Protocol:
-        return HttpConnection(server(), connections)
+        return HttpConnection(server(), connections, _HEAD_TIMEOUT_S if has_timeouts else _YEAR_S)
 
     server = web.Server(
         answer,
         logger=logger,
-        keepalive_timeout=_IDLE_TIMEOUT_S,
+        keepalive_timeout=_IDLE_TIMEOUT_S if has_timeouts else _YEAR_S,
         max_line_size=_MAX_LINE_BYTES,
         max_field_size=_MAX_LINE_BYTES,
         lingering_time=1,
@@ -141,9 +146,10 @@ class HttpConnection(asyncio.Protocol):
     #: The name under which its address counts for the limits.
     client: str
 
-    def __init__(self, inner: asyncio.Protocol, connections: _OpenConnections) -> None:
+    def __init__(self, inner: asyncio.Protocol, connections: _OpenConnections, head_timeout_s: float) -> None:
         self._inner = inner
         self._connections = connections
+        self._head_timeout_s = head_timeout_s
         #: Whether the next byte begins a request.
         self.is_idle = False
         self.on_lost: Callable[[], object] = lambda: None
@@ -164,7 +170,7 @@ class HttpConnection(asyncio.Protocol):
         self.is_idle = False
         self._early_bytes = 0
         # Not abort: a slow client may still be reading the last response.
-        self._timeout = asyncio.get_running_loop().call_later(_HEAD_TIMEOUT_S, self.transport.close)
+        self._timeout = asyncio.get_running_loop().call_later(self._head_timeout_s, self.transport.close)
 
     def stop_waiting(self) -> None:
         """Stop waiting for a head.  The connection does not time out while it serves a request or a WebSocket."""
