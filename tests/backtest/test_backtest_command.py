@@ -335,6 +335,12 @@ shutil.copy2("cache", "copy", follow_symlinks=False)
     assert first == second != []
 
 
+def test_numpy_loads_in_a_python_without_ctypes():
+    require_packages("numpy")
+    run = run_text("import sys; sys.modules['ctypes'] = None; import numpy")
+    assert "datetime64 keeps the computer's time" in run.stderr
+
+
 def test_a_crash_has_its_date():
     text = """
 time.sleep(4280)

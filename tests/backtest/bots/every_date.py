@@ -9,7 +9,7 @@ PERIOD_S = 1200
 
 
 def ages_of(name):
-    return {round(time.time() - each) for each in (Path(name).stat().st_mtime, os.lstat(name).st_ctime)}
+    return {round(time.time() - each) for each in (Path(name).stat().st_mtime, Path(name).lstat().st_ctime)}
 
 
 def value_of(expression):
@@ -21,6 +21,7 @@ database.execute("create table if not exists runs (at default current_timestamp,
 database.execute("create index if not exists days on runs (date(at))")
 run = value_of("count(*) from runs")
 
+assert os.scandir in os.supports_fd
 assert ages_of("settings") == {run * PERIOD_S}
 if run:
     for name in ("log", "replaced", "touched", "database"):

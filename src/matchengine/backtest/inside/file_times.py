@@ -54,10 +54,10 @@ class FileTimes:
         )
         self._clock.before_move = self._date_written_files
         atexit.register(self._date_written_files)
-        wrap(os, "scandir", self._scandir)
-        for name in ("stat", "lstat", "fstat"):
+        wrappers = {"stat": self._stat, "lstat": self._stat, "fstat": self._stat, "scandir": self._scandir}
+        for name, wrapper in wrappers.items():
             original = getattr(os, name)
-            wrap(os, name, self._stat)
+            wrap(os, name, wrapper)
             # shutil looks the function up in these.
             for functions in os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks:
                 if original in functions:

@@ -46,7 +46,12 @@ def wrap_process_starts(wrapper: Original) -> None:
 
 def wrap_constructor(compiled: type, wrapper: Original) -> None:
     """Wrap ``__new__`` of a compiled class, as CPython does when a class that is written in Python gets another one."""
-    import ctypes  # noqa: PLC0415 - most bots need not load it
+    warning = f"matchengine: warning: in this Python, {compiled.__name__} keeps the computer's time\n"
+    try:
+        import ctypes  # noqa: PLC0415 - most bots need not load it
+    except ImportError:  # this Python was built without libffi
+        sys.stderr.write(warning)
+        return
 
     def slot_of(kind: type) -> ctypes.c_void_p:
         offset = object.__basicsize__ + _WORDS_BEFORE_NEW * ctypes.sizeof(ctypes.c_void_p)
@@ -58,7 +63,7 @@ def wrap_constructor(compiled: type, wrapper: Original) -> None:
     model = type("Model", (), {"__new__": new})
     get_slot = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(("PyType_GetSlot", ctypes.pythonapi))
     if slot_of(model).value != get_slot(model, _PY_TP_NEW):
-        sys.stderr.write(f"matchengine: warning: in this Python, {compiled.__name__} keeps the computer's time\n")
+        sys.stderr.write(warning)
         return
     original = ctypes.PYFUNCTYPE(*[ctypes.py_object] * 4)(slot_of(compiled).value or 0)
     [names] = gc.get_referents(vars(compiled))
@@ -68,9 +73,10 @@ def wrap_constructor(compiled: type, wrapper: Original) -> None:
 
 
 def renew_stat_of_pathlib() -> None:
-    """Before Python 3.11, ``pathlib`` keeps the ``os.stat`` that it found at its import."""
+    """Before Python 3.11, ``pathlib`` keeps the ``os.stat`` and ``os.lstat`` that it found at its import."""
     if accessor := vars(pathlib).get("_NormalAccessor"):
         accessor.stat = os.stat
+        accessor.lstat = os.lstat
 
 
 def before_joining_threads(action: Callable[[], None]) -> None:
