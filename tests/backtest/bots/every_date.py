@@ -17,6 +17,7 @@ def value_of(expression):
 
 
 database = sqlite3.connect("database", isolation_level=None)
+database.execute("pragma trusted_schema = off")
 database.execute("create table if not exists runs (at default current_timestamp, day default (date('now')))")
 database.execute("create index if not exists days on runs (date(at))")
 run = value_of("count(*) from runs")

@@ -37,9 +37,15 @@ def set_sqlite_clock(clock: MarketClock, dbapi2: Any) -> None:
         places = ",".join("?" * len(arguments))
         return unchanged.execute(f"select {name}({places})", arguments).fetchone()[0]
 
+    def keep_trusting_schema(action: int, name: object, value: object, *_: object) -> Any:
+        """Without that trust, SQLite would refuse the replaced functions in a column's default or in a view."""
+        is_about_trust = action == dbapi2.SQLITE_PRAGMA and _word_of(name) == "trusted_schema"
+        return dbapi2.SQLITE_IGNORE if is_about_trust and value is not None else dbapi2.SQLITE_OK
+
     class Connection(dbapi2.Connection):  # type: ignore[misc]
         def __init__(self, *arguments: Any, **options: Any) -> None:
             super().__init__(*arguments, **options)
+            self.set_authorizer(keep_trusting_schema)
             for name in _TIME_ARGUMENTS:
                 # An index accepts only deterministic functions.  Each run of a statement still calls them anew.
                 self.create_function(name, -1, partial(compute, name), deterministic=True)
