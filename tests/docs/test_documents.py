@@ -48,7 +48,8 @@ def test_a_command_that_is_none_would_be_noticed():
 
 def unknown_words(line):
     """The commands and options that do not exist, in a call that may lack its arguments."""
-    words = [word for word in line.split()[1:] if word not in ("--help", "--version")]
+    own, _, _bots_command = line.partition(" -- ")
+    words = [word for word in own.split()[1:] if word not in ("--help", "--version")]
     _, (*_, command), rest = app.parse_commands(words)
     arguments = command.assemble_argument_collection() if command.default_command else ()
     known = {name for argument in arguments for name in argument.names}

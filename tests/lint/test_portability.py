@@ -30,6 +30,7 @@ TRAP_KEYWORDS = {"pass_fds", "start_new_session", "preexec_fn", "process_group",
 IN_A_BOT = {
     "matchengine/backtest/inside/descriptor_waits.py": ["os.get_blocking", "sys.platform", "sys.platform"],
     "matchengine/backtest/inside/installation.py": ["os.register_at_fork", "sys.platform"],
+    "matchengine/backtest/inside/link.py": ["sys.platform"],
 }
 
 
