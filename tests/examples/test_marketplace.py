@@ -193,7 +193,8 @@ async def check_records(market, turns):
     # Of each deposit of 10, a seller has lost 3 times 0.40 to a buyer.  Nothing is left in escrow.
     assert dollars == {account: turns * Decimal("8.80" if account % 2 else "11.20") for account in USERS}
 
-    reports = [report for entries in journal for report in entries.rows()]
+    # When both workers delist a market at once, the later one gets rejections, which belong to no user.
+    reports = [report for entries in journal for report in entries.rows() if report.account in USERS]
     orders = Counter((each.account, each.cl_ord_id) for each in reports if each.exec_type in ("0", "8"))
     assert list(orders.values()) == [1] * (3 * turns * len(USERS))
 

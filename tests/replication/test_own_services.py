@@ -294,10 +294,14 @@ async def test_a_node_that_has_joined_serves_and_a_stock_channel_finds_the_leade
         await until(lambda: second.leader_address)
         word = tally.Word(text="a")
 
-        async with grpc.aio.insecure_channel(second.config.address) as channel:
+        async def named_leader():
             error = await failure_of(tally.TallyStub(channel).Add(word))
             assert error.code() is CODE.UNAVAILABLE
-            assert error.trailing_metadata()["matchengine-leader"] == first.config.address
+            return error.trailing_metadata().get("matchengine-leader")
+
+        async with grpc.aio.insecure_channel(second.config.address) as channel:
+            # On a busy computer, a node can be without a leader for a moment.
+            assert await until(named_leader) == first.config.address
             await first.apply("a")
             assert (await tally.TallyStub(channel).Get(word)).count == 1
 

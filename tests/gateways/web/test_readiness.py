@@ -34,6 +34,7 @@ class Follower(ClusterServicer):
 async def readiness(directory, node, monkeypatch):
     """A function for the status of ``/readyz`` at a new gateway, whose check may take ``timeout_s``."""
     monkeypatch.setattr(monitoring_port, "_FRESH_S", 0)
+    monkeypatch.setattr(monitoring_port, "_TIMEOUT_S", 60)  # or the port would drop the request of a long check
     async with another_gateway(directory, node) as trader:
         (address,) = free_addresses(1)
 
