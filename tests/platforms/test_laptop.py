@@ -346,6 +346,14 @@ def test_a_drill_kills_the_leader_and_stops_the_bot_with_ctrl_c(laptop):
 # --- the library -----------------------------------------------------------------------------
 
 
+def test_an_order_book_matches_single_orders_and_columns(laptop):
+    program = block("README.md", "python", "OrderBook(")
+    program += "print(book.replay(BUY, [1, 7], 100.05).trades['lots'].tolist())"
+    trade, lots = laptop.python(laptop.write("first_book.py", program)).splitlines()
+    assert trade == "<Trade 1: 4 at 100.05, order 2 buys from order 1>"
+    assert lots == "[1, 5]"
+
+
 def test_the_counter_of_the_readme_continues_after_a_restart(laptop):
     [address] = free_addresses(1)
     laptop.write("counter.py", moved(block("README.md", "python", "class Counter"), {"127.0.0.1:7001": address}))

@@ -6,4 +6,6 @@ export WINEPATH="Z:$directory/python;Z:$directory/python/Library/bin"
 export WINEDEBUG=-all
 # Otherwise Wine offers to download .NET and a browser.
 export WINEDLLOVERRIDES=mscoree,mshtml=
+# NumPy needs functions that the C library of Wine 8 lacks, so prefer Microsoft's, which comes with the Python.
+WINEDLLOVERRIDES+=";ucrtbase=native,builtin"
 exec wine "$@"
