@@ -125,8 +125,12 @@ install_wine() {
 
     # Python asks WMI for the version of Windows if it has this module, and Wine 8 crashes at the question.
     rm -f "$directory/python/DLLs/_wmi.pyd"
-    # Wine 8 also crashes in CopyFile2. Without that function, shutil copies a file itself.
-    echo "import _winapi; vars(_winapi).pop('CopyFile2', None)" >"$directory/python/Lib/site-packages/wine.pth"
+    {
+        # Wine 8 also crashes in CopyFile2. Without that function, shutil copies a file itself.
+        echo "import _winapi; vars(_winapi).pop('CopyFile2', None)"
+        # It refuses these options of a socket, which websocket-client sets if Python has their names.
+        printf "import _socket; vars(_socket).pop('%s', None)\n" TCP_KEEPIDLE TCP_KEEPINTVL TCP_KEEPCNT
+    } >"$directory/python/Lib/site-packages/wine.pth"
     x86_64-w64-mingw32-gcc -shared tests/platforms/process_prng.c -lbcrypt \
         -o "$directory/prefix/drive_c/windows/system32/bcryptprimitives.dll"
 }

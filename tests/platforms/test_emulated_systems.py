@@ -228,7 +228,8 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
     assert run_bot("every_wait.py", "alarms", *left_out)["ending"] == "the bot has ended by itself"
     results = []
     for _ in range(2):
-        assert run_bot("four_threads.py")["fills"] == 23 + 15  # a buy every 2 and every 3 of 45 minutes
+        # In 45 minutes: a buy every 2 minutes, another every 3, and a sale for each closed candle of the stream.
+        assert run_bot("four_threads.py")["fills"] == 23 + 15 + 44
         results.append((tmp_path / "backtest/fills.csv").read_text())
     assert results[0] == results[1]
 
