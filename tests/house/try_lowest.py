@@ -23,6 +23,7 @@ TOOLS = (
 )
 #: Between them, these use every such package as the program does.
 TESTS = (
+    "tests/book/test_order_book.py",
     "tests/cli",
     "tests/data/test_archive.py",
     "tests/data/test_frames.py",
