@@ -501,6 +501,7 @@ async def test_polling_has_a_figure_for_each_request_and_their_sum():
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(2400)  # the parts take a quarter of an hour beside other tests
 def test_the_parts_run():
     """Except those that need other programs, and the counted ones, which have their own tests."""
     parts = [part for part in bench.PARTS if part not in ("etcd", "exchange_core", *bench.COUNTED)]
