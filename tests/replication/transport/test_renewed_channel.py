@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock, Mock
 
 import grpc
 import pytest
@@ -60,3 +61,14 @@ async def test_a_node_that_is_down_is_dialed_only_while_somebody_waits_for_it(mo
         with pytest.raises(grpc.aio.AioRpcError, match="UNIMPLEMENTED"):
             await unused.unary_unary("/no/method")(b"")
     await server.stop(None)
+
+
+async def test_a_call_after_the_close_does_not_reach_grpc():
+    """gRPC would register the method in the memory of the channel, which it has freed."""
+    plain = Mock(close=AsyncMock())
+    channel = RenewedChannel(lambda: plain)
+    call = channel.unary_unary("/service/method")
+    await channel.close()
+    with pytest.raises(grpc.aio.UsageError, match="closed"):
+        call(b"")
+    plain.unary_unary.assert_not_called()

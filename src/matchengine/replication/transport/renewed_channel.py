@@ -50,6 +50,7 @@ class RenewedChannel:
         self._replaced: dict[grpc.aio.Channel, asyncio.Task[None]] = {}
         self._dialing_check: asyncio.TimerHandle | None = None
         self._has_new_calls = False
+        self._is_closed = False
         self._use(make())
         for kind in ("unary_unary", "unary_stream", "stream_unary", "stream_stream"):
             setattr(self, kind, partial(self._method, kind))
@@ -80,6 +81,9 @@ class RenewedChannel:
 
     def _method(self, kind: str, *method: Any, **codecs: Any) -> Callable[..., Any]:
         def call(*arguments: Any, **options: Any) -> Any:
+            # gRPC raises this too, but first registers the method in freed memory, which can crash the process.
+            if self._is_closed:
+                raise grpc.aio.UsageError("Channel is closed.")
             if self._may_look_up() and self.newest.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
                 self.replace(self.make())
             begun = getattr(self.newest, kind)(*method, **codecs)(*arguments, **options)
@@ -118,6 +122,7 @@ class RenewedChannel:
 
     async def close(self, grace: float | None = None) -> None:
         """See :class:`grpc.aio.Channel`."""
+        self._is_closed = True
         if self._dialing_check is not None:
             self._dialing_check.cancel()
         for waiting in self._replaced.values():
