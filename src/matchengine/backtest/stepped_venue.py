@@ -19,7 +19,6 @@ from matchengine.flows.candle_flow import CANDLES_ENDED, FollowedCandles, Played
 from matchengine.flows.events import VenueEvent
 from matchengine.flows.node_access import is_idle
 from matchengine.gateways.web.server.numbers import NS_IN_MS
-from matchengine.replication.backends.native.native_backend import NativeBackend
 from matchengine.testing.venue import Venue
 from matchengine.venue_file.model import VenueFile
 
@@ -115,9 +114,7 @@ class SteppedVenue(Venue):
 
     async def _until_idle(self) -> None:
         """At a busy node, a flow needs more orders for the same trades, which would shift the ids of the bot's."""
-        node = self._venue.node
-        is_native = isinstance(node.group.backend, NativeBackend)  # no other is ever known to be idle
-        while is_native and not is_idle(node):
+        while not is_idle(self._venue.node):
             self._venue.check_tasks()
             await asyncio.sleep(_POLL_S)
 
