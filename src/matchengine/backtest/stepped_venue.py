@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterator, Sequence
@@ -17,7 +16,6 @@ from matchengine.backtest.unused_markets import UnusedMarkets
 from matchengine.embedded.request_log import SentRequest
 from matchengine.flows.candle_flow import CANDLES_ENDED, FollowedCandles, PlayedCandles
 from matchengine.flows.events import VenueEvent
-from matchengine.flows.node_access import is_idle
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.testing.venue import Venue
 from matchengine.venue_file.model import VenueFile
@@ -25,7 +23,6 @@ from matchengine.venue_file.model import VenueFile
 T = TypeVar("T")
 
 _SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it must reach no handler
-_POLL_S: Final = 0.001
 
 
 class SteppedVenue(Venue):
@@ -47,8 +44,6 @@ class SteppedVenue(Venue):
         self._venue.gateway.step_streams()
         self._venue.gateway.server.count_new_names()
         self._venue.gateway.server.clock.has_stepped_clients = True
-        self._send_events = self._venue.clock.on_acted
-        self._venue.clock.on_acted = self._after_turn
 
     def accept_any_key(self, account: str) -> None:
         """Let every API key that the venue does not know mean this account."""
@@ -104,19 +99,8 @@ class SteppedVenue(Venue):
     async def step(self, time_ms: int) -> set[str]:
         """Advance to a time, and return the :meth:`streams`.  Only in the venue's thread."""
         venue = self._venue
-        await self._until_idle()
         await venue.advances.run_whole(time_ms * NS_IN_MS)
         return await venue.streams()
-
-    async def _after_turn(self) -> None:
-        await self._send_events()
-        await self._until_idle()
-
-    async def _until_idle(self) -> None:
-        """At a busy node, a flow needs more orders for the same trades, which would shift the ids of the bot's."""
-        while not is_idle(self._venue.node):
-            self._venue.check_tasks()
-            await asyncio.sleep(_POLL_S)
 
     def rest_unused_markets(self) -> UnusedMarkets:
         """Let each market rest until the bot first asks for it."""

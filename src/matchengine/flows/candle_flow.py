@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from decimal import Decimal
 from itertools import groupby
 from operator import attrgetter
@@ -413,6 +414,12 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         return trades
 
     # --- turns that concern no user ----------------------------------------------------------
+
+    async def prepare_writing(self) -> None:
+        """See :class:`clock.EagerTimer`.  An ordinary turn needs more orders than a run, which shifts all later ids."""
+        if isinstance(self._access, NodeAccess):
+            with suppress(MatchEngineError):  # the ordinary turn reports it
+                await self._access.prepare_private_view()
 
     def write_ahead(self) -> bool:
         """See :class:`clock.EagerTimer`."""

@@ -47,8 +47,12 @@ class Timer(Protocol):
 class EagerTimer(Timer):
     """A timer that can take some of its turns in an advance without waiting for their effects.
 
-    The clock awaits nothing from the first :meth:`write_ahead` until it has called :meth:`end_writing`.
+    The clock awaits nothing from the end of :meth:`prepare_writing` until it has called :meth:`end_writing`.
     """
+
+    @abstractmethod
+    async def prepare_writing(self) -> None:
+        """Wait for the end of whatever would make :meth:`write_ahead` decline by chance."""
 
     @abstractmethod
     def write_ahead(self) -> bool:
@@ -190,6 +194,10 @@ class VenueClock:
 
     async def _write_ahead(self) -> bool:
         """Let eager timers act in the order of their times, until one has to be waited for; False if none has acted."""
+        due_ns, timer = self._next()
+        if due_ns > self.goal_ns or not isinstance(timer, EagerTimer):
+            return False
+        await timer.prepare_writing()
         began_ns = self._reached_ns
         writers: dict[EagerTimer, None] = {}
         turns = 0

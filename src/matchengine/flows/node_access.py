@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from decimal import Decimal
 from itertools import takewhile
+from typing import Final
 
 from matchengine.errors import ClusterError, FundingError, MatchEngineError, RefusedError
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, CommandRecord, exec_types, pack_batch, unpack_answer
@@ -41,6 +42,10 @@ from matchengine.venue.server.translation import refusal
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
 from matchengine.venue_file.model import FIRST_FLOW_ACCOUNT
+
+#: Before a private view.  The node's own timer needs three entries in a row, and other upkeep may follow it.  Without a
+#: limit, a client that never pauses could hold the venue's clock.
+_MAX_WAITS: Final = 8
 
 
 class ReadFloor:
@@ -162,12 +167,15 @@ class NodeAccess:
             # Otherwise the session has expired while the clock stood, and nothing was executed.
             if answer.status is SESSION_OK:
                 return whole(answer.payload)
+        await self._open_session()
+        return answer_in(await self.propose(batch))
+
+    async def _open_session(self) -> None:
         opened = await self._requests.open(FLOW_SESSION, draw_session_id)
         if opened.status is not SESSION_OK:
             raise ClusterError(f"the node has no session for the venue's own orders: {opened.status.name}")
         self._session_id = opened.value
         self._sequence = 0
-        return answer_in(await self.propose(batch))
 
     async def send(self, commands: Sequence[pb.Command]) -> list[str]:
         """See :class:`market_access.MarketAccess`."""
@@ -208,7 +216,21 @@ class NodeAccess:
             return 0
         return sum(queue[each] for each in takewhile(lambda each: each != order_id, queue))
 
-    # --- without waiting -------------------------------------------------------------------
+    # --- for quiet runs --------------------------------------------------------------------
+
+    async def prepare_private_view(self) -> None:
+        """Wait for the node's upkeep, such as its timer or a snapshot, and replace a session that has expired."""
+        node = self._node
+        if not isinstance(node.group.backend, NativeBackend):
+            return
+        for _ in range(_MAX_WAITS):
+            if not is_idle(node):
+                node.group.commands.send_waiting()
+                await node.wait_applied(_last_index(node))
+            elif self._session_id and self._sessions.standing(self._session_id) is not SESSION_OK:
+                await self._open_session()
+            else:
+                return
 
     def private_view(self, instrument: int) -> MarketView | None:
         """A view of the instrument with this number, which only the caller can change until it awaits something.
