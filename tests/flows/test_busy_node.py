@@ -1,7 +1,6 @@
 """Order ids and update ids do not depend on what the node happens to be doing when a flow's turn comes."""
 
 import asyncio
-import time
 
 import pytest
 from tests.flows.test_candle_flow import MINUTE, START, Market
@@ -28,11 +27,7 @@ async def append_entries(access):
 
 
 async def copy_state(access):
-    def copy():
-        time.sleep(0.005)
-        return lambda: None
-
-    await access._node.group.examine_copy(copy)
+    await access._node.group.examine_copy(lambda: lambda: None)
 
 
 async def end_session(access):
