@@ -58,6 +58,19 @@ async def test_repetitions_get_the_first_result_also_at_once_and_after_a_snapsho
     assert [await node.apply("a") for _ in range(2)] == [5, 6]
 
 
+async def test_a_command_that_waits_for_the_feature_level_is_not_overtaken(cluster, monkeypatch):
+    node = await leader_of(cluster)
+    await node.apply("a", request_id="first")
+    waits = [node.snapshot]
+
+    async def require_level(*_, **__):
+        if waits:
+            await waits.pop()()
+
+    monkeypatch.setattr("matchengine.replication.server.request_ids.require_level", require_level)
+    assert await asyncio.gather(*(node.apply("a", request_id=name) for name in "xy")) == [2, 3]
+
+
 async def test_a_repetition_gets_the_first_rejection(cluster):
     class Door(Machine[str, None]):
         is_open: bool = False

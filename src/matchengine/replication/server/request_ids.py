@@ -48,7 +48,7 @@ class RequestIds:
         #: By the names of their keys.
         self._in_flight: dict[bytes, asyncio.Task[SessionAnswer]] = {}
         self._shares = IdShares(self._machine)
-        #: Keep each caller's commands in order while they wait for room.
+        #: Keep each caller's commands in order while they wait for the feature level or for room.
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._repairing = asyncio.Lock()
         #: A repair of time makes the forgotten keys look recent.  This ``forgotten_ns`` is known to be harmless.
@@ -74,10 +74,10 @@ class RequestIds:
     async def _execute_once(
         self, session: OwnSession, request_id: str, name: bytes, payload: bytes, normal_form: bytes
     ) -> SessionAnswer:
-        await require_level(self._node, "request_id", library=KEYED_COMMANDS)
         caller = caller_identity() or CLIENT.get()
         reservation = Reservation(caller, frozenset([name]))
         async with self._turns.setdefault(caller, asyncio.Lock()):
+            await require_level(self._node, "request_id", library=KEYED_COMMANDS)
             while True:
                 await self._repair_time()
                 await session.open()
