@@ -170,7 +170,8 @@ def _blocks(record: Record, parts: list[str]) -> dict[str, str]:
     repeated = GROUPS["main"].keys()
     has_main_group = repeated <= set(parts)
     if has_main_group:
-        blocks["conditions"] = _conditions(record, min(repeated, key=record.count))
+        with_flow = [part for part in repeated if part not in _WITHOUT_FLOW]
+        blocks["conditions"] = _conditions(record, min(with_flow, key=record.count))
     for part in parts:
         samples = record.samples(part)
         conditions = _conditions(record, part)
