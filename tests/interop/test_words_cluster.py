@@ -36,7 +36,7 @@ def judge(tmp_path):
 
     def run(commands=COMMANDS, log=LOG, words=("three",), promised=("one", "two", "three")):
         cluster = WordsCluster(tmp_path, {})
-        cluster.settle = lambda: None
+        cluster.settle = lambda: max(LOG)
         cluster.all = [
             Still("right", tmp_path, COMMANDS, LOG, ["three"]),
             Still("other", tmp_path, commands, log, list(words)),
@@ -56,6 +56,11 @@ def test_what_is_right_passes(judge):
     judge({5: COMMANDS[5]}, {5: LOG[5]})
 
 
+@pytest.mark.parametrize("late", [(2, "BARRIER", b""), (3, "NOOP", b"")])
+def test_a_late_entry_without_a_command_need_not_reach_every_node(judge, late):
+    judge(log={**LOG, 6: late})
+
+
 @pytest.mark.parametrize(
     ("found", "what"),
     [
@@ -68,7 +73,8 @@ def test_what_is_right_passes(judge):
         ({"commands": {**COMMANDS, 6: (2, b"uncommitted")}}, "entry 6 was applied"),
         ({"log": {**LOG, 4: (3, "NOOP", b"")}}, "another entry at 4"),
         ({"log": {**LOG, 3: (1, "COMMAND", b"2")}}, "another entry at 3"),
-        ({"log": {**LOG, 6: (2, "COMMAND", b"four")}}, "logs end differently"),
+        ({"log": {**LOG, 6: (2, "COMMAND", b"four")}}, "entry 6 is COMMAND"),
+        ({"log": {index: LOG[index] for index in range(1, 5)}}, "other applied entry 5, but its log ends at 4"),
     ],
 )
 def test_what_is_wrong_is_seen(judge, found, what):

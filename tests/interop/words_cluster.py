@@ -413,15 +413,15 @@ class WordsCluster:
     # --- what must hold --------------------------------------------------------------------
 
     def settle(self):
-        """Wait until every member has applied all that the leader has."""
+        """Wait until every member has applied all that the leader has, and return that index."""
 
         leader = self.leader()
 
         def same():
             last = leader.last()
-            return all(node.applied() == last for node in self.members)
+            return last if all(node.applied() == last for node in self.members) else None
 
-        until(same, "all members have applied the same")
+        return until(same, "all members have applied the same")
 
     def catches_up(self, node):
         """Wait until ``node`` has applied what the leader has now, though more comes."""
@@ -443,13 +443,16 @@ class WordsCluster:
 
     def check_logs(self):
         """:meth:`check`, then stop all: same log, and nothing was applied that is not in it; what was applied."""
+        settled = self.settle()
         applied = self.check()
         snapshots = {node.id: int(node.stats()["last_snapshot_index"]) for node in self.members}
         for node in self.all:
             node.end()
         logs = {node.id: node.entries() for node in self.members}
-        ends = {raft_id: max(log) for raft_id, log in logs.items()}
-        assert len(set(ends.values())) == 1, f"logs end differently: {ends}"
+        # The logs need not end at the same index.  A read on the HashiCorp backend appends a barrier, and an election
+        # appends a no-op.  A node may be stopped before such an entry reaches it.
+        for raft_id, log in logs.items():
+            assert max(log) >= settled, f"{raft_id} applied entry {settled}, but its log ends at {max(log)}"
         merged = {}
         for raft_id, log in logs.items():
             for index, entry in log.items():
