@@ -293,6 +293,12 @@ def test_a_run_beside_a_release_can_be_resumed(changed, earlier, tmp_path, monke
     assert "| 7,300 | 3,300 | 2.21 |" in changed()["beside_batches"]
 
 
+@pytest.mark.usefixtures("earlier")
+def test_the_shared_conditions_name_the_flow_although_some_parts_have_none(changed):
+    bench.main([])
+    assert f"Flow: {flow.generated_flow(0).name}." in changed()["conditions"]
+
+
 def test_one_part_is_written_with_its_own_conditions_and_its_headline(changed):
     bench.main(["failover", "--write"])
     after = changed()
