@@ -57,7 +57,7 @@ def test_what_is_right_passes(judge):
 
 
 @pytest.mark.parametrize("late", [(2, "BARRIER", b""), (3, "NOOP", b"")])
-def test_a_late_entry_without_a_command_need_not_reach_every_node(judge, late):
+def test_a_late_barrier_or_no_op_need_not_reach_every_node(judge, late):
     judge(log={**LOG, 6: late})
 
 
@@ -73,8 +73,10 @@ def test_a_late_entry_without_a_command_need_not_reach_every_node(judge, late):
         ({"commands": {**COMMANDS, 6: (2, b"uncommitted")}}, "entry 6 was applied"),
         ({"log": {**LOG, 4: (3, "NOOP", b"")}}, "another entry at 4"),
         ({"log": {**LOG, 3: (1, "COMMAND", b"2")}}, "another entry at 3"),
-        ({"log": {**LOG, 6: (2, "COMMAND", b"four")}}, "entry 6 is COMMAND"),
-        ({"log": {index: LOG[index] for index in range(1, 5)}}, "other applied entry 5, but its log ends at 4"),
+        ({"log": {**LOG, 6: (2, "COMMAND", b"four")}}, "logs end differently"),
+        ({"log": {**LOG, 6: (2, "CONFIGURATION", b"")}}, "logs end differently"),
+        ({"log": {**LOG, 6: (2, "COMMAND", b"4")}, "commands": {**COMMANDS, 6: (2, b"4")}}, "logs end differently"),
+        ({"log": {index: LOG[index] for index in range(1, 5)}}, "all applied entry 5, but a log ends at 4"),
     ],
 )
 def test_what_is_wrong_is_seen(judge, found, what):

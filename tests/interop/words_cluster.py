@@ -451,8 +451,11 @@ class WordsCluster:
         logs = {node.id: node.entries() for node in self.members}
         # The logs need not end at the same index.  A read on the HashiCorp backend appends a barrier, and an election
         # appends a no-op.  A node may be stopped before such an entry reaches it.
+        common_end = min(max(log) for log in logs.values())
+        assert common_end >= settled, f"all applied entry {settled}, but a log ends at {common_end}"
         for raft_id, log in logs.items():
-            assert max(log) >= settled, f"{raft_id} applied entry {settled}, but its log ends at {max(log)}"
+            late_kinds = {kind for index, (_, kind, _) in log.items() if index > common_end}
+            assert late_kinds <= {"BARRIER", "NOOP"}, f"logs end differently: {raft_id} also has {late_kinds}"
         merged = {}
         for raft_id, log in logs.items():
             for index, entry in log.items():
