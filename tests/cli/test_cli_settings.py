@@ -138,6 +138,18 @@ def test_the_journal_is_on_with_limits_unless_the_settings_say_otherwise(tmp_pat
     assert started[0].keeper.retention == retention
 
 
+@pytest.mark.parametrize(
+    ("options", "warned_mib"), [("", [4096]), ("--memory 1025", [1025]), ("--memory 1024", []), ("--memory 0", [])]
+)
+def test_a_node_warns_of_a_memory_limit_that_it_cannot_reach_and_starts(monkeypatch, caplog, options, warned_mib):
+    monkeypatch.setattr("matchengine.util.system.max_memory_bytes", lambda: 2**30)
+    monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
+    monkeypatch.setattr("matchengine.cli.node.run_process", lambda *_, **__: 0)
+    assert main(["node", "--id", "a", "--data-dir", "d", *options.split()]) == 0
+    warnings = [record.args for record in caplog.records if record.levelno == logging.WARNING]
+    assert warnings == [{"most": mib, "available": 1024} for mib in warned_mib]
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_file_from_windows_with_paths_in_the_home_directory(tmp_path, monkeypatch, encoding):
     started = []

@@ -1,4 +1,4 @@
-"""What ``util/system`` does in place of a call that macOS, or one of its file systems, lacks."""
+"""What ``util/system`` does in place of a call that macOS or a file system lacks, and how much memory it finds."""
 
 import errno
 import fcntl
@@ -68,3 +68,39 @@ def test_without_fallocate_a_file_gets_its_blocks_and_keeps_its_bytes(handle, mo
     system.write_at(handle, b"kept", 0)
     system.allocate(handle, 3_000_000)
     assert system.read_at(handle, 4_000_000, 0) == b"kept".ljust(3_000_000, b"\0")
+
+
+GIB = 2**30
+#: What version 1 of the control groups shows for a group without a limit.
+UNLIMITED = 9_223_372_036_854_771_712
+SERVICE_V1 = "5:cpu:/other\n4:memory:/slice/node\n0::/\n"
+
+
+@pytest.mark.parametrize(
+    ("memberships", "files", "expected_gib"),
+    [
+        pytest.param(None, {}, 8, id="macOS"),
+        pytest.param("0::/\n", {"memory.max": GIB}, 1, id="container of version 2"),
+        pytest.param("0::/\n", {"memory.max": "max"}, 8, id="container without a limit"),
+        pytest.param("0::/\n", {"memory.max": 16 * GIB}, 8, id="limit above the computer's memory"),
+        pytest.param("0::/a:b/c\n", {"a:b/memory.max": 3 * GIB, "a:b/c/memory.max": 2 * GIB}, 2, id="own group"),
+        pytest.param("0::/a/b\n", {"a/memory.max": 3 * GIB, "a/b/memory.max": "max"}, 3, id="group above"),
+        pytest.param("0::/a\n", {"b/memory.max": GIB, "a/b/memory.max": GIB}, 8, id="other groups"),
+        pytest.param("4:memory:/docker/1f\n", {"memory/memory.limit_in_bytes": GIB}, 1, id="container of version 1"),
+        pytest.param(SERVICE_V1, {"memory/slice/node/memory.limit_in_bytes": 2 * GIB}, 2, id="service of version 1"),
+        pytest.param(SERVICE_V1, {"memory/slice/node/memory.limit_in_bytes": UNLIMITED}, 8, id="unlimited service"),
+        pytest.param(SERVICE_V1, {"memory/other/memory.limit_in_bytes": GIB}, 8, id="group of another controller"),
+    ],
+)
+def test_a_process_has_the_memory_of_its_computer_or_its_lowest_limit(
+    memberships, files, expected_gib, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(os, "sysconf", {"SC_PAGE_SIZE": 4096, "SC_PHYS_PAGES": 8 * GIB // 4096}.__getitem__)
+    monkeypatch.setattr(system.posix, "_OWN_CGROUPS", tmp_path / "memberships")
+    monkeypatch.setattr(system.posix, "_CGROUP_MOUNTS", tmp_path)
+    if memberships is not None:
+        (tmp_path / "memberships").write_text(memberships)
+    for name, limit in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{limit}\n")
+    assert system.max_memory_bytes() == expected_gib * GIB

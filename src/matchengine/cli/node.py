@@ -28,6 +28,7 @@ from matchengine.cli.node_join import Join
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
 from matchengine.errors import MatchEngineError
+from matchengine.replication.admission.memory_limit import warn_of_unreachable_limit
 from matchengine.replication.config import NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
@@ -259,6 +260,7 @@ def node(
     if metrics and not is_loopback(metrics):
         text = "anyone who can reach %(address)s can read the metrics: that port has no authentication"
         logger.warning(text, {"address": metrics})
+    warn_of_unreachable_limit(memory * 2**20)
     if until_eof:
         stop_at_eof()
     kept = Retention.of(journal_size, journal_days)

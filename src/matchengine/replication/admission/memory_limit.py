@@ -40,6 +40,17 @@ def resident_bytes() -> int:
         return 0
 
 
+def warn_of_unreachable_limit(max_bytes: int) -> None:
+    """Log a warning if the system would run out of memory before this process has ``max_bytes``."""
+    available_bytes = system.max_memory_bytes()
+    if max_bytes > available_bytes:
+        text = (
+            "the memory limit is %(most)d MiB, but this computer or container has only %(available)d MiB, so the "
+            "system may kill the node before it closes any connection: lower --memory"
+        )
+        logger.warning(text, {"most": max_bytes // 2**20, "available": available_bytes // 2**20})
+
+
 def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection]:
     """Those of the client that has the most connections and calls."""
     weights = Counter[str]()

@@ -146,6 +146,9 @@ _LARGEST_KEPT_BYTES: Final = 32 * 1024 * 1024
 #: Twice the size of the largest ``pthread_attr_t``.
 _THREAD_ATTRIBUTE_WORDS: Final = 16
 _MACOS_OPEN_MAX: Final = 10_240
+#: Linux's list of the control groups of this process, and the directory in which all groups are mounted.
+_OWN_CGROUPS: Final = Path("/proc/self/cgroup")
+_CGROUP_MOUNTS: Final = Path("/sys/fs/cgroup")
 
 
 def on_fork(*, before: Callable[[], None], in_child: Callable[[], None]) -> None:
@@ -207,6 +210,36 @@ def allow_files() -> None:
     except (ValueError, OSError):  # macOS reports no limit, and may refuse more than its OPEN_MAX
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (max(max_open_files(), _MACOS_OPEN_MAX), hard))
+
+
+def max_memory_bytes() -> int:
+    """The memory of this computer, or the limit of this process's container or service if that is lower."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    for file in _memory_limit_files():
+        # A group without a limit has no such file, or the word "max" in it.
+        with suppress(OSError, ValueError):
+            limits.append(int(file.read_bytes()))
+    return min(limits)
+
+
+def _memory_limit_files() -> Iterator[Path]:
+    """The files that can limit the memory of this process, in versions 1 and 2 of Linux's control groups."""
+    try:
+        lines = os.fsdecode(_OWN_CGROUPS.read_bytes()).splitlines()
+    except OSError:  # macOS has no control groups
+        return
+    for line in lines:
+        _, _, membership = line.partition(":")
+        controllers, _, path = membership.partition(":/")
+        if not controllers:
+            mount, name = _CGROUP_MOUNTS, "memory.max"
+        elif "memory" in controllers.split(","):
+            mount, name = _CGROUP_MOUNTS / "memory", "memory.limit_in_bytes"
+        else:
+            continue
+        # The limits of the groups above apply too.  And a container may see its own group as the topmost one.
+        group = Path(path)
+        yield from (mount / each / name for each in (group, *group.parents))
 
 
 def keep_freed_memory() -> None:

@@ -231,6 +231,12 @@ def allow_files() -> None:
     """There is no limit to raise."""
 
 
+def max_memory_bytes() -> int:
+    """The limit of a job or a container is not considered."""
+    total_bytes: int = psutil.virtual_memory().total
+    return total_bytes
+
+
 def keep_freed_memory() -> None:
     """The C library has no such setting."""
 
