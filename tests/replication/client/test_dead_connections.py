@@ -10,7 +10,8 @@ import pytest
 from async_waiting import until
 from matchengine.client import Client
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client import channel_pool, command_queue, connection_check, failover
+from matchengine.replication.client import channel_pool, command_queue, failover
+from matchengine.replication.transport import connection_check
 from matchengine.replication.transport import renewed_channel
 from matchengine.testing import Venue
 from matchengine.venue.client import subscription
@@ -191,7 +192,7 @@ async def test_doubts_about_a_node_that_answers_in_the_end_cost_at_most_one_hand
         monkeypatch.setattr(connection_check, name, TIMEOUT_S)
     monkeypatch.setattr(connection_check, "_MIN_REST_S", 0)
     async with memory_cluster(1) as cluster, behind_proxy(cluster.nodes[0].address) as (proxy, address):
-        channels = channel_pool.Channels(connect_s=TIMEOUT_S)
+        channels = channel_pool.Channels()
         await channels.status(address, TIMEOUT_S)
         first = channels.get(address).newest
         if is_paused:

@@ -16,14 +16,13 @@ import grpc
 from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.auth.expiry import CertificateExpiry
-from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
-from matchengine.replication.client.connection_check import ConnectionCheck
 from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.shared_reads import SharingChannel, stub_on
 from matchengine.replication.transport.cluster_calls import for_cluster
+from matchengine.replication.transport.connection_check import ConnectionCheck
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
@@ -59,9 +58,8 @@ class Channels:
     When the files in the directory have changed, new calls get new channels, which show the new certificate.
     Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
     Reads share a stream (:mod:`matchengine.replication.client.shared_reads`).
-    A dead connection is replaced (:mod:`matchengine.replication.client.connection_check`).
-    For ``max_unread_bytes`` and ``connect_s`` see :func:`transport.grpc_endpoints.service_channel`.  By default a
-    client waits for a handshake as long as a node does: on a busy machine, to begin again only adds to the load.
+    A dead connection is replaced (:mod:`matchengine.replication.transport.connection_check`).
+    For ``max_unread_bytes`` see :func:`transport.grpc_endpoints.service_channel`.
     """
 
     def __init__(
@@ -70,11 +68,9 @@ class Channels:
         max_unread_bytes: int | None = None,
         *,
         cluster: ClusterIdentity | None = None,
-        connect_s: float = HANDSHAKE_S,
     ) -> None:
         self.cluster = cluster or ClusterIdentity()
         self._max_unread_bytes = max_unread_bytes
-        self._connect_s = connect_s
         self._directory = os.fspath(tls)
         self._tls = TlsDirectory(tls) if tls else None
         identity = None if self._tls is None else self._tls.current.identity
@@ -105,7 +101,7 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            plain = service_channel(address, self._tls, self._max_unread_bytes, self._connect_s)
+            plain = service_channel(address, self._tls, self._max_unread_bytes)
             renewed = cast("RenewedChannel", plain)
             if renewed.has_name:
                 self._by_name[address] = renewed
