@@ -568,7 +568,10 @@ def test_a_leader_whose_disk_hangs_with_all_others_stays() -> None:
         for peer, request in unanswered:
             if peer == answering:
                 bench.answer(peer, request, AppendEntriesResponse(2, 2, True))
-        bench.tick(1)
+        # The leader's disk gets an election timeout to finish as well.
+        for _ in range(21):
+            bench.tick(1)
+            bench.accept("n2", "n3")
     assert bench.status.role is Role.FOLLOWER
 
 

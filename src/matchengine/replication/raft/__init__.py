@@ -15,5 +15,5 @@ A reading order for newcomers:
 7. ``log``, ``writes`` and ``outbox``: what is durable, and what has to wait for that.
 
 The others are about one thing each: ``membership`` with ``membership_rules`` and ``configuration``, ``reads``,
-``transfer``, ``removed_servers``, ``pace``.
+``transfer``, ``removed_servers``, ``pace``, ``disk_comparison``.
 """

@@ -13,6 +13,7 @@ from typing import Final
 
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.core import Core
+from matchengine.replication.raft.disk_comparison import SLOW_WRITES, DiskComparison
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.messages import (
     AppendEntries,
@@ -59,6 +60,7 @@ class Leadership:
         #: The peers that vote, those with the longest logs first.
         self._voters: list[Progress] = []
         self._removed = RemovedServers()
+        self._disks = DiskComparison(core)
         self.reads = ReadRounds()
         self.transfer: Transfer | None = None
         self.waiting_changes: deque[tuple[int, ChangeMembership]] = deque()
@@ -370,8 +372,9 @@ class Leadership:
         """Whether an entry of this term is committed; only then is our commit index up to date (section 8)."""
         return self._core.log.commit >= self.first_index
 
-    def written(self) -> None:
-        """A write to our own disk has finished."""
+    def written(self, took: int) -> None:
+        """A write to our own disk has finished after ``took`` ticks."""
+        self._disks.written(took, self._voters)
         self._advance_commit()
 
     def _advance_commit(self) -> None:
@@ -409,10 +412,15 @@ class Leadership:
     def tick(self) -> None:
         """Step down if this leader is of no use any more, send heartbeats, and end a transfer that takes too long."""
         core = self._core
+        self._note_late_voters()
         # Heartbeats do not need the disk, so the followers would never notice that it hangs.
         if core.write_hangs and self._others_could_go_on():
             self._name_successor()
             core.step_down("its own disk has not finished a write for an election timeout")
+            return
+        if self._disks.is_own_disk_slow and self._others_could_go_on():
+            self._name_successor()
+            core.step_down(f"its own disk took longer than an election for each of {SLOW_WRITES} writes")
             return
         # Behind a partition clients must not wait for a leader that can commit nothing (thesis section 6.2).
         if not self._hears_quorum():
@@ -430,21 +438,30 @@ class Leadership:
                 self._go_on_with_transfer()
         self._leave_if_done()
 
+    def _note_late_voters(self) -> None:
+        core = self._core
+        for progress in self._voters:
+            if progress.unanswered_for(core.now) > core.pace.election_timeout:
+                progress.late_at = core.now
+
     def _others_could_go_on(self) -> bool:
         """Whether the other voters are a majority by themselves, and one that answers appends.
 
         If not, a new leader would do no better and would soon step down as well.  That is so for servers that share one
         disk, and where the disks of two out of three hang.
         """
-        core = self._core
-        longest = core.pace.election_timeout // 2
+        healthy = [progress.server.id for progress in self._voters if self._answers_appends(progress)]
+        return is_quorum(healthy, self._core.membership.voters)
+
+    def _answers_appends(self, progress: Progress) -> bool:
+        now = self._core.now
+        timeout = self._core.pace.election_timeout
         # A follower that installs a snapshot gets no appends, so nothing shows that its disk works.
-        healthy = {
-            p.server.id
-            for p in self.peers.values()
-            if p.mode is not Mode.SNAPSHOT and self._is_heard(p) and p.unanswered_for(core.now) < longest
-        }
-        return is_quorum(healthy, core.membership.voters)
+        if progress.mode is Mode.SNAPSHOT or not self._is_heard(progress):
+            return False
+        # If all disks are slow, the followers may finish a write just before the leader does.
+        was_late = progress.late_at is not None and now - progress.late_at <= timeout
+        return not was_late and progress.unanswered_for(now) < timeout // 2
 
     def _hears_quorum(self) -> bool:
         """Whether a majority of voters answered within the lease (thesis section 6.2)."""

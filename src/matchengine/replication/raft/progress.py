@@ -57,6 +57,8 @@ class Progress:
         "is_spare",
         "last_append",
         "last_contact",
+        "late_at",
+        "longest_wait",
         "lost_call",
         "match",
         "may_have_applied",
@@ -88,6 +90,10 @@ class Progress:
         self.inflight_requests = 0
         self.inflight_bytes = 0
         self._unanswered_since = now
+        #: The longest wait for an answer to an append, since the leader's own disk last finished a write.
+        self.longest_wait = 0
+        #: The last tick at which an append had been unanswered for over an election timeout, or None.
+        self.late_at: int | None = None
         #: The highest commit index sent in this session; 0 when the follower may not have received it.
         self.sent_commit: Index = 0
         #: When the last append was sent, and how long after the one before.
@@ -139,7 +145,7 @@ class Progress:
         if not self.inflight_requests:
             self._unanswered_since = now
         self.inflight_requests += 1
-        self.inflight_bytes += _bytes_of(request)
+        self.inflight_bytes += request.size_bytes
         self.sent_commit = max(self.sent_commit, request.leader_commit)
         self.append_gap = now - self.last_append
         self.last_append = now
@@ -155,9 +161,10 @@ class Progress:
 
     def returned(self, request: AppendEntries, now: int) -> None:
         """``request`` is no longer in flight: it was answered, or the call failed."""
+        self.longest_wait = max(self.longest_wait, now - self._unanswered_since)
         self._unanswered_since = now
         self.inflight_requests -= 1
-        self.inflight_bytes -= _bytes_of(request)
+        self.inflight_bytes -= request.size_bytes
 
     def unanswered_for(self, now: int) -> int:
         """For how many ticks appends have been in flight without an answer; 0 when none is."""
@@ -229,7 +236,3 @@ class Progress:
         """Wait before the next try: one tick, then twice as long each time, up to ``longest`` ticks."""
         self.retry_at = now + min(1 << min(self.failures, 16), max(longest, 1))
         self.failures += 1
-
-
-def _bytes_of(request: AppendEntries) -> int:
-    return sum([len(entry.data) + len(entry.extensions) for entry in request.entries]) if request.entries else 0

@@ -322,7 +322,7 @@ class Raft:
         self._candidacy.written(event.number)
         self._installer.written(event.number)
         if self._leadership is not None:
-            self._leadership.written()
+            self._leadership.written(took)
 
     def _applied(self, event: Applied) -> None:
         self._core.log.applied_to(event.index)
