@@ -65,7 +65,7 @@ def test_a_huge_batch_becomes_several_frames(log, make_entries, monkeypatch):
     log.append(entries)
     log.sync()
     assert list(log.read(1, 40)) == entries
-    assert len(log.sync_ns) == 14
+    assert sum(log.syncs.counts) == 14
 
 
 def test_files_are_for_their_owner_alone(log, tmp_path):

@@ -134,4 +134,4 @@ def test_one_sync_of_the_data_per_sync_of_the_log(simulated, log, make_entries):
     log.sync()
     assert calls.count("fdatasync") == 1
     assert "fsync" not in calls
-    assert len(log.sync_ns) == 11
+    assert sum(log.syncs.counts) == 11

@@ -92,10 +92,21 @@ func (s stampedLog) IsMonotonic() bool {
 
 var syncTimes durations
 
+// The median covers the same syncs as on the native backend (storage/recent_syncs.py).
+const (
+	medianWindow  = 5 * time.Second
+	medianMinimum = 5
+)
+
+type span struct {
+	end  time.Time
+	took time.Duration
+}
+
 // durations are the last ones of something.
 type durations struct {
 	lock sync.Mutex
-	last [128]time.Duration
+	last [128]span
 	seen int
 
 	begun, ended atomic.Uint64
@@ -108,9 +119,13 @@ func (d *durations) begin() time.Time {
 
 func (d *durations) add(since time.Time) {
 	d.ended.Add(1)
+	d.record(span{time.Now(), time.Since(since)})
+}
+
+func (d *durations) record(s span) {
 	d.lock.Lock()
 	defer d.lock.Unlock()
-	d.last[d.seen%len(d.last)] = time.Since(since)
+	d.last[d.seen%len(d.last)] = s
 	d.seen++
 }
 
@@ -123,15 +138,24 @@ func (d *durations) inFlight() uint64 {
 	return begun
 }
 
+// medianUs is the median of the last seconds up to the newest duration, or of the last few if those are more.
 func (d *durations) medianUs() float64 {
 	d.lock.Lock()
 	defer d.lock.Unlock()
-	known := slices.Clone(d.last[:min(d.seen, len(d.last))])
+	var known []time.Duration
+	for age := 0; age < min(d.seen, len(d.last)); age++ {
+		newest := d.last[(d.seen-1)%len(d.last)]
+		each := d.last[(d.seen-1-age)%len(d.last)]
+		if age >= medianMinimum && newest.end.Sub(each.end) > medianWindow {
+			break
+		}
+		known = append(known, each.took)
+	}
 	if len(known) == 0 {
 		return 0
 	}
 	slices.Sort(known)
-	return float64(known[len(known)/2].Nanoseconds()) / 1000
+	return float64(known[(len(known)-1)/2].Nanoseconds()) / 1000
 }
 
 // snapshotStore tells a state machine which snapshot it restores, and the bridge which one is the newest.  What cannot

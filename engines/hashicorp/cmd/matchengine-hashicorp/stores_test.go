@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
@@ -166,5 +167,26 @@ func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
 			}
 		}
 		_ = again.closer.Close()
+	}
+}
+
+func TestTheMedianIsThatOfTheLastSeconds(t *testing.T) {
+	var syncs durations
+	now := time.Unix(0, 0)
+	record := func(count int, gap, took time.Duration) {
+		for i := 0; i < count; i++ {
+			now = now.Add(gap + took)
+			syncs.record(span{now, took})
+		}
+	}
+	record(200, 0, time.Millisecond)
+	record(1, time.Minute, time.Second)
+	if median := syncs.medianUs(); median != 1000 {
+		t.Errorf("one slow sync on a quiet node makes a median of %v us", median)
+	}
+	record(200, 0, time.Millisecond)
+	record(7, 0, 800*time.Millisecond)
+	if median := syncs.medianUs(); median != 800_000 {
+		t.Errorf("after five slow seconds, the median is %v us", median)
 	}
 }

@@ -11,7 +11,6 @@ from __future__ import annotations
 import logging
 import secrets
 import time
-from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -20,12 +19,12 @@ from matchengine.replication.raft.types import Entry, Index, Term
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, Fuse, open_directory
 from matchengine.replication.storage.log_end import LogEnd
+from matchengine.replication.storage.recent_syncs import RecentSyncs
 from matchengine.replication.storage.segment import REMEDY, SEGMENT_NAME, Segment, segment_names
 from matchengine.util.histogram import Histogram
 
 SEGMENT_BYTES = 16 * 1024 * 1024
 FRAME_BODY_BYTES = 4 * 1024 * 1024
-_SYNCS_REMEMBERED = 1024
 
 _logger = logging.getLogger(__name__)
 
@@ -44,7 +43,7 @@ class SegmentedLog:
     """The entries, contiguous from ``first_index`` to ``last_index``; not for use by several threads at once.
 
     ``segment_bytes`` is the length of a segment file; a longer frame gets a longer file.  ``frame_bytes`` limits the
-    content of a frame, which has at least one entry.  ``sync_ns`` has the durations of the last syncs in nanoseconds,
+    content of a frame, which has at least one entry.  ``recent_syncs`` has the durations of the last syncs,
     and ``syncs`` counts all of them.
 
     ``end`` has been loaded, unless the log is new.  If the log lacks the entry that it names, opening raises
@@ -73,7 +72,7 @@ class SegmentedLog:
         self._new_salt = new_salt
         self._pending: list[Entry] = []
         self._handle: int | None = None
-        self.sync_ns: deque[int] = deque(maxlen=_SYNCS_REMEMBERED)
+        self.recent_syncs = RecentSyncs()
         self.syncs = Histogram()
         #: Segments that were begun behind a full one, and those that compaction has removed.
         self.rotations = 0
@@ -253,9 +252,9 @@ class SegmentedLog:
         self._segments[-1].write(self._handle, batch, frame)
         started = time.perf_counter_ns()
         self._fs.fdatasync(self._handle)
-        took_ns = time.perf_counter_ns() - started
-        self.sync_ns.append(took_ns)
-        self.syncs.add(took_ns)
+        ended = time.perf_counter_ns()
+        self.recent_syncs.add(started, ended)
+        self.syncs.add(ended - started)
         self._end.note(batch[-1].index, batch[-1].term)
 
     def _rotate(self, first: Index, frame_bytes: int) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from statistics import median
 
 import msgspec
 
@@ -111,8 +110,8 @@ class Storage:
             self.log.compact_to(max((write.compact_to or 0 for write in writes), default=0))
 
     def fsync_us_median(self) -> float:
-        """Median of the last syncs of the log in microseconds; 0.0 before the first."""
-        return median(self.log.sync_ns) / 1000 if self.log.sync_ns else 0.0
+        """Median of the log's syncs of the last seconds in microseconds; 0.0 before the first."""
+        return self.log.recent_syncs.median_ns() / 1000
 
     def close(self) -> None:
         """Release files and lock; writes that were not performed are lost."""

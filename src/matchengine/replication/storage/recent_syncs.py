@@ -1,0 +1,33 @@
+"""How long the syncs of the log have taken in the last seconds."""
+
+from __future__ import annotations
+
+from collections import deque
+from statistics import median_low
+from typing import Final
+
+_WINDOW_NS: Final = 5 * 10**9
+#: On a quiet node, one slow sync must not make the disk look slow.
+_MIN_SYNCS: Final = 5
+_MAX_SYNCS: Final = 1024
+
+
+class RecentSyncs:
+    """The last syncs.  One thread may add them while another one reads."""
+
+    def __init__(self) -> None:
+        #: The end and the duration of each.
+        self._syncs: deque[tuple[int, int]] = deque(maxlen=_MAX_SYNCS)
+
+    def add(self, started_ns: int, ended_ns: int) -> None:
+        """A sync has finished."""
+        self._syncs.append((ended_ns, ended_ns - started_ns))
+
+    def median_ns(self) -> int:
+        """The median of the five seconds up to the last sync, or of the last five syncs if those are more; else 0."""
+        syncs = self._syncs.copy()
+        if not syncs:
+            return 0
+        since_ns = syncs[-1][0] - _WINDOW_NS
+        count = max(_MIN_SYNCS, sum(ended_ns >= since_ns for ended_ns, _ in syncs))
+        return median_low([took_ns for _, took_ns in syncs][-count:])
