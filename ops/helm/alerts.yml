@@ -32,14 +32,16 @@ groups:
           action: Start the voters that are down; a majority of them has to run. If all run, the logs say why no election succeeds.
 
       - alert: MatchengineNoCommits
+        # A leader measures its own stall, which is known sooner.  The indexes also cover leaders that come and go.
         expr: >-
           max by (job) (matchengine_last_index offset 1m) > max by (job) (matchengine_commit_index)
           and max by (job) (matchengine_commit_index) == max by (job) (matchengine_commit_index offset 1m)
+          or max by (job) (matchengine_commit_stall_seconds) >= 5
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has entries waiting, and commits none"
-          action: A majority of the voters has to write its log. Look for voters that are down, keep crashing, or have a full or hanging disk.
+          action: A majority of the voters has to write its log. Look for voters that are down, keep crashing, have a full or hanging disk, or are behind a slow link.
 
       - alert: MatchengineNoReserve
         expr: sum by (job) (matchengine_is_voter) <= floor(max by (job) (matchengine_voters) / 2) + 1 and max by (job) (matchengine_voters) > 2
@@ -81,6 +83,15 @@ groups:
           summary: "A sync of the log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
           action: Look for other programs that write to this disk. Give the log a disk of its own.
 
+      - alert: MatchengineSlowSyncs
+        # MatchengineSlowDisk is about the slowest syncs of several minutes, and this alert about the median of seconds.
+        expr: matchengine_recent_sync_seconds > 0.1
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "Most syncs of the log of {{ $labels.instance }} take {{ $value | humanizeDuration }} or longer"
+          action: Check whether its disk is failing or throttled, and what else writes to it. If this node leads, transfer leadership.
+
       - alert: MatchengineSlowCommits
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(matchengine_commit_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -111,6 +122,16 @@ groups:
         annotations:
           summary: "{{ with $labels.peer }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanize }} entries behind"
           action: Look at the disk and the CPU time of this node. Its log says if it cannot be reached.
+
+      - alert: MatchengineFollowerStalled
+        expr: >-
+          matchengine_applied_index == matchengine_applied_index offset 30s
+          and matchengine_applied_index < on (job) group_left max by (job) (matchengine_commit_index offset 30s)
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind, and has applied nothing for 45 s"
+          action: "`matchengine cluster status` says whether it is being sent a snapshot or large entries. If not, check its disk, its CPU time and the link to it."
 
       - alert: MatchengineSnapshotsInARow
         expr: avg_over_time(matchengine_peer_gets_snapshot[15m]) > 0.5

@@ -158,12 +158,18 @@ CASES = {
     ),
     "Elections": (three("terms_total", "1+1x40"), three("terms_total", "1x20 2x20")),
     "SlowDisk": (histogram("sync", slow=True), histogram("sync", slow=False)),
+    "SlowSyncs": (three("recent_sync_seconds", "0.002x37 0.3x2"), three("recent_sync_seconds", "0.002x39 0.3")),
     "SlowCommits": (histogram("commit", slow=True), histogram("commit", slow=False)),
     "SlowExecution": (histogram("apply", slow=True), histogram("apply", slow=False)),
     "SlowKernel": (three("kernel_is_compiled", "0x40"), three("kernel_is_compiled", "1x40")),
     "FollowerBehind": (
         {'matchengine_peer_lag_entries{instance="a",peer="b"}': "20000x40"},
         {'matchengine_peer_lag_entries{instance="a",peer="b"}': "0x10 20000x5 0x25"},
+    ),
+    "FollowerStalled": (
+        three("commit_index", "0+5x40") | three("applied_index", "0+5x40", "0+5x36 180x3"),
+        # The second is far behind, but moves.
+        three("commit_index", "0+5x40") | three("applied_index", "0+5x40", "0+1x40"),
     ),
     "SnapshotsInARow": (
         {'matchengine_peer_gets_snapshot{instance="a",peer="b"}': "1x40"},
@@ -260,6 +266,10 @@ def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     for leads, fires in (("1x32 0 1 0 1 0 1 0 1", True), ("1x37 0 1 1", False)):
         tests.append(rule_test("NoLeader", three("is_leader", leads) | three("has_leader", leads), fires=fires))
     tests.append(rule_test("NoCommits", three("last_index", "7x40") | three("commit_index", "7x40"), fires=False))
+    for stall, fires in (("0x38 8 23", True), ("0x39 8", False)):
+        tests.append(rule_test("NoCommits", three("commit_stall_seconds", "0x40", stall), fires=fires))
+    idle = three("commit_index", "7x40") | three("applied_index", "7x40", "7x40")
+    tests.append(rule_test("FollowerStalled", idle, fires=False))
     others_down = gateway_pods(web1="0x40") | proxy(up="0x40")
     tests += [rule_test(alert, others_down, fires=False) for alert in ("NodeDown", "NoLeader")]
     tests.append(rule_test("GatewayDown", gateway_pods(fix1="1x10 stale", web1="1x40"), fires=True))

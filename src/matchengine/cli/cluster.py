@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
-from textwrap import fill
+from textwrap import fill, wrap
 from typing import Annotated, Final, NoReturn, TypeAlias
 
 import grpc
@@ -22,13 +22,19 @@ from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, Identity, node_name
 from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.founding import Founding
 from matchengine.replication.client.grpc_calls import failure_text
 from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster
+from matchengine.replication.client.member_status import (
+    ClusterStatus,
+    MemberStatus,
+    MemberSuffrage,
+    ask_twice,
+    probe_cluster,
+)
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.client.waiting import waiting
+from matchengine.replication.contracts.backend import SLOW_SYNC_US
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
@@ -74,12 +80,13 @@ def status(
 
     `lag` is the number of entries that the leader has committed but the node has not applied. `heard` is the time since
     the node's last contact with a leader. State hashes are compared at an index that all nodes have applied. `-` means
-    unknown. The lines below the table show how far back each node's journal is complete, and each lifetime limit of
-    which 80 % is used. With `--json`, the command prints one object per line.
+    unknown. The lines below the table show the round trip from the leader to each member, how far back each node's
+    journal is complete, what is slow or stands still, and each lifetime limit of which 80 % is used. With `--json`, the
+    command prints one object per line.
 
     The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
     no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock or cannot take
-    a snapshot, or if journal entries are lost.
+    a snapshot, if commits have stopped, or if journal entries are lost.
 
     Parameters
     ----------
@@ -112,6 +119,7 @@ def _show(found: ClusterStatus, journals: Journals, json: bool, limits: Sequence
     console().print(_table(found))
     for line in (
         _quorum_line(found),
+        *_round_trip_lines(found),
         _levels_line(found),
         *map(printable, _identity_lines(found) + _journal_lines(found, journals) + troubles_of(found)),
         *map(printable, _limit_lines(limits)),
@@ -245,6 +253,13 @@ def _levels_line(found: ClusterStatus) -> str:
     return fill(printable(line), 80, subsequent_indent="  ")
 
 
+def _round_trip_lines(found: ClusterStatus) -> list[str]:
+    known = [f"{node.id} {node.round_trip_ms:.1f} ms" for node in found.nodes if node.round_trip_ms is not None]
+    if found.leader is None or not known:
+        return []
+    return wrap(printable(f"round trips from {found.leader.id}: {', '.join(known)}"), 80, subsequent_indent="  ")
+
+
 def _identity_lines(found: ClusterStatus) -> list[str]:
     own = [f"cluster {found.cluster_id}"] if found.cluster_id else []
     return own + [f"{node.address} answers for {cluster_name(node.cluster_id or '')}" for node in found.strangers]
@@ -296,7 +311,9 @@ def _verdict(found: ClusterStatus) -> int:
     for trouble, voters in troubled.items():
         if voters:
             complain(f"voters {trouble}: {', '.join(node.id or node.address for node in voters)}")
-    return Exit.DEGRADED if any(troubled.values()) else Exit.OK
+    if found.have_commits_stopped:
+        complain("commits have stopped")
+    return Exit.DEGRADED if any(troubled.values()) or found.have_commits_stopped else Exit.OK
 
 
 def _quorum_line(found: ClusterStatus) -> str:
@@ -307,6 +324,8 @@ def _quorum_line(found: ClusterStatus) -> str:
     count = f"{voters} voter{'s' if voters != 1 else ''}"
     verb = "answers" if answering == 1 else "answer"
     but = f", {len(found.cut_off)} of them cut off from the leader" if found.cut_off else ""
+    if found.have_commits_stopped:
+        return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, but commits have stopped"
     return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, so {found.may_fail} more may fail"
 
 
@@ -350,7 +369,8 @@ async def _lifetime_limits(found: ClusterStatus, channels: Channels) -> Sequence
     if found.leader:
         with contextlib.suppress(grpc.aio.AioRpcError):  # an older version, or not an exchange
             stub = MarketDataStub(channels.get(found.leader.address))
-            return [*(await stub.Totals(TotalsRequest(), timeout=ATTEMPT_S)).lifetime_limits]
+            totals = await ask_twice(lambda timeout_s: stub.Totals(TotalsRequest(), timeout=timeout_s))
+            return [*totals.lifetime_limits]
     return []
 
 
@@ -371,7 +391,9 @@ async def _journals(found: ClusterStatus, channels: Channels) -> Journals:
     async def ask(address: str) -> None:
         with contextlib.suppress(grpc.aio.AioRpcError):  # an older version, or not an exchange
             stub = JournalStub(channels.get(address))
-            journals[address] = await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)
+            journals[address] = await ask_twice(
+                lambda timeout_s: stub.Status(JournalStatusRequest(), timeout=timeout_s)
+            )
 
     await asyncio.gather(*(ask(node.address) for node in found.nodes if node.answers))
     return journals
@@ -447,8 +469,7 @@ async def _accept_loss(address: str, tls: str) -> JournalStatus:
 
 # --- member troubles -----------------------------------------------------------------------
 
-#: Where ``ops/alerts.yml`` has limits as well, they are the same.
-SLOW_SYNC_US: Final = 100_000
+#: The same limit as in ``ops/alerts.yml``.
 FAR_BEHIND: Final = 10_000
 _STANDING: Final = (MemberRole.CANDIDATE, MemberRole.PRE_CANDIDATE)
 
@@ -470,6 +491,14 @@ def _troubles(node: MemberStatus) -> list[str]:
         texts.append(
             f"a sync of the log takes {node.fsync_us / 1000:.0f} ms; check its disk, and what else writes to it"
         )
+    if node.has_stopped_committing:
+        waiting_entries = node.last_index - node.commit_index
+        texts.append(
+            f"has committed nothing for {node.commit_stall_ms // 1000} s, and {waiting_entries:,} entries wait; "
+            "check the disks of the voters, and the links to them"
+        )
+    if node.apply_stall_ms:
+        texts.append(_stall_text(node))
     if node.lag is not None and node.lag > FAR_BEHIND:
         texts.append(f"{node.lag:,} entries behind; check its CPU time and its disk, and its log for a snapshot")
     if is_new(node):
@@ -490,6 +519,16 @@ def _troubles(node: MemberStatus) -> list[str]:
         own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
         texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
     return texts
+
+
+def _stall_text(node: MemberStatus) -> str:
+    """The leader cannot see how much of a message has arrived, so a node that may be receiving one is only slow."""
+    stall = f"has applied nothing for {node.apply_stall_ms // 1000} s"
+    if node.gets_snapshot:
+        return f"is slow: it {stall}, while the leader sends it a snapshot"
+    if node.gets_entry_bytes:
+        return f"is slow: it {stall}, while {node.gets_entry_bytes:,} bytes of entries are on their way to it"
+    return f"{stall}, although it is behind; check its disk, its CPU time, the link to it, and its log for a snapshot"
 
 
 def has_wrong_clock(node: MemberStatus) -> bool:

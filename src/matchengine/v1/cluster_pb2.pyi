@@ -105,7 +105,21 @@ class StatusRequest(_message.Message):
     def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter")
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers")
+    class RoundTripsMsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    class SlowTransfersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: SlowTransfer
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[SlowTransfer, _Mapping]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -135,6 +149,11 @@ class StatusResponse(_message.Message):
     TIME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FAULT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOTTING_VOTER_FIELD_NUMBER: _ClassVar[int]
+    ROUND_TRIPS_MS_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_STALL_MS_FIELD_NUMBER: _ClassVar[int]
+    APPLY_IDLE_MS_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_COMMIT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    SLOW_TRANSFERS_FIELD_NUMBER: _ClassVar[int]
     id: str
     address: str
     role: str
@@ -164,7 +183,20 @@ class StatusResponse(_message.Message):
     time: int
     snapshot_fault: str
     snapshotting_voter: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ...) -> None: ...
+    round_trips_ms: _containers.ScalarMap[str, float]
+    commit_stall_ms: int
+    apply_idle_ms: int
+    earlier_commit_index: int
+    slow_transfers: _containers.MessageMap[str, SlowTransfer]
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ...) -> None: ...
+
+class SlowTransfer(_message.Message):
+    __slots__ = ("is_snapshot", "entry_bytes")
+    IS_SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    ENTRY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    is_snapshot: bool
+    entry_bytes: int
+    def __init__(self, is_snapshot: _Optional[bool] = ..., entry_bytes: _Optional[int] = ...) -> None: ...
 
 class FeatureLevels(_message.Message):
     __slots__ = ("library", "machine")

@@ -22,7 +22,7 @@ from matchengine.replication.client.member_status import (
 )
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
-from matchengine.v1.cluster_pb2 import FeatureLevels, MemberLevels, StatusResponse, UpgradeResponse
+from matchengine.v1.cluster_pb2 import FeatureLevels, MemberLevels, SlowTransfer, StatusResponse, UpgradeResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
 from matchengine.v1.journal_pb2 import JournalStatus
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
@@ -525,3 +525,85 @@ async def test_a_voter_at_whose_address_another_member_answers_is_missing(capsys
     found = await see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [second], "c:1": [second]}), "a:1")
     assert (len(found.voters), found.may_fail, cluster._verdict(found)) == (3, 0, 4)
     assert capsys.readouterr().err == "matchengine: voters that do not answer: id-c:1\n"
+
+
+# --- what is slow --------------------------------------------------------------------------
+
+
+async def test_the_leaders_round_trips_are_shown(capsys):
+    leader = ours(9, b"y", "leader", round_trips_ms={"id-b:1": 0.42, "id-c:1": 81})
+    follower = ours(9, b"y", round_trips_ms={"id-a:1": 5, "id-c:1": 5})
+    found = await see(ScriptedAdmin({"a:1": [leader], "b:1": [follower], "c:1": [ours(9, b"y")]}), "a:1")
+    cluster._show(found, {}, json=False)
+    assert "\nround trips from id-a:1: id-b:1 0.4 ms, id-c:1 81.0 ms\n" in capsys.readouterr().out
+    cluster._show(found, {}, json=True)
+    lines = map(msgspec.json.decode, capsys.readouterr().out.splitlines())
+    assert [line["round_trip_ms"] for line in lines] == [None, 0.42, 81]
+
+
+@pytest.mark.parametrize(("stall_ms", "exit_code"), [(4_999, 0), (12_000, 4)])
+async def test_commits_that_have_stopped_degrade_the_cluster(capsys, stall_ms, exit_code):
+    leader = ours(9, b"y", "leader", last_index=39, commit_stall_ms=stall_ms)
+    found = await see(ScriptedAdmin({"a:1": [leader], "b:1": [ours(9, b"y")], "c:1": [ours(9, b"y")]}), "a:1")
+    cluster._show(found, {}, json=False)
+    assert cluster._verdict(found) == exit_code
+    out = capsys.readouterr().out
+    assert ("id-a:1: has committed nothing for 12 s, and 30 entries wait" in out) == bool(exit_code)
+    assert ("may fail" in out) == (not exit_code)
+
+
+@pytest.mark.parametrize(
+    ("applied", "idle_ms", "transfer", "words"),
+    [
+        (5, 12_000, None, "has applied nothing for 12 s, although it is behind"),
+        (5, 12_000, SlowTransfer(is_snapshot=True), "is slow: it has applied nothing for 12 s, while the leader sends"),
+        (5, 12_000, SlowTransfer(entry_bytes=2**20), "is slow: it has applied nothing for 12 s, while 1,048,576 bytes"),
+        (5, 900, None, ""),
+        # It lacks only the first entry after a quiet time.
+        (8, 12_000, None, ""),
+    ],
+)
+async def test_a_follower_that_applies_nothing_is_named(applied, idle_ms, transfer, words):
+    transfers = {} if transfer is None else {"id-b:1": transfer}
+    leader = ours(9, b"", "leader", earlier_commit_index=8, slow_transfers=transfers)
+    found = await see(ScriptedAdmin({"a:1": [leader], "b:1": [ours(applied, b"", apply_idle_ms=idle_ms)]}), "a:1")
+    lines = troubles_of(found)
+    assert len(lines) == bool(words)
+    assert not lines or lines[0].startswith(f"id-b:1: {words}")
+
+
+class DistantAdmin(ScriptedAdmin):
+    """The handshakes with each node take ``handshake_s``, and continue after a call has timed out."""
+
+    def __init__(self, statuses, handshake_s):
+        super().__init__(statuses)
+        self._handshake_s = handshake_s
+        self.waited_s = dict.fromkeys(statuses, 0.0)
+
+    def _connect(self, address, timeout_s):
+        if self.waited_s[address] + timeout_s < self._handshake_s:
+            self.waited_s[address] += timeout_s
+            raise Failed(grpc.StatusCode.DEADLINE_EXCEEDED)
+        self.waited_s[address] = self._handshake_s
+
+    async def configuration(self, address):
+        self._connect(address, 1.0)
+        return await super().configuration(address)
+
+    async def status(self, address, *, state_hash=False, timeout_s=1.0):
+        self._connect(address, timeout_s)
+        return await super().status(address, state_hash=state_hash)
+
+
+async def test_distant_nodes_are_not_silent_because_of_their_handshakes():
+    admin = DistantAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")], "c:1": [ours(9, b"y")]}, 2.5)
+    found = await see(admin, "b:1")
+    assert (len(found.voters), cluster._verdict(found)) == (3, 0)
+
+
+@pytest.mark.parametrize(("timeout_s", "waited_s"), [(5, 3), (0, 1)])
+async def test_the_wait_for_a_node_that_hangs_is_bounded(timeout_s, waited_s):
+    admin = DistantAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")]}, 100)
+    admin.waited_s["a:1"] = 100
+    found = await probe_cluster(admin, ["a:1"], timeout_s)
+    assert (cluster._verdict(found), admin.waited_s["b:1"]) == (4, waited_s)

@@ -5,19 +5,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeVar
 
 import grpc
 import msgspec
 
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.cluster_check import cluster_of
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.server_role import MemberRole, role_in, role_of
+from matchengine.replication.contracts.backend import STALL_S
 from matchengine.replication.contracts.levels import Levels
-from matchengine.v1.cluster_pb2 import StatusResponse
+from matchengine.util.link_timeout import LinkTimeout
+from matchengine.v1.cluster_pb2 import SlowTransfer, StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+
+T = TypeVar("T")
 
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
@@ -75,6 +80,15 @@ class MemberStatus(msgspec.Struct, frozen=True):
     authority_ends_at: int = 0
     #: Names the field that keeps the node from taking a snapshot, or is empty.
     snapshot_fault: str = ""
+    #: On the leader: for how long entries have waited while none was committed.
+    commit_stall_ms: int = 0
+    #: The round trip from the leader to the node; None if the leader does not say, and for the leader itself.
+    round_trip_ms: float | None = None
+    #: For how long the node has applied nothing although it is behind; 0 if that is less than ``STALL_S``.
+    apply_stall_ms: int = 0
+    #: What the leader is sending to the node meanwhile, if a slow link would need that long for it.
+    gets_snapshot: bool = False
+    gets_entry_bytes: int = 0
 
     @property
     def answers(self) -> bool:
@@ -85,6 +99,11 @@ class MemberStatus(msgspec.Struct, frozen=True):
     def has_hash(self) -> bool:
         """Whether the node has reported the hash of its state."""
         return self.state_hash != "-"
+
+    @property
+    def has_stopped_committing(self) -> bool:
+        """Whether the node leads, and entries have waited there for ``STALL_S`` while none was committed."""
+        return self.commit_stall_ms >= 1000 * STALL_S
 
     @property
     def hears_leader(self) -> bool:
@@ -149,6 +168,17 @@ class ClusterStatus:
         """Whether another round cannot add anything about the hashes."""
         return len(self.hashing) < 2 or self.common_index > 0 or self.differing_index > 0
 
+    @property
+    def have_commits_stopped(self) -> bool:
+        """Whether the leader has stopped committing."""
+        return self.leader is not None and self.leader.has_stopped_committing
+
+    def compare_with_leader(self, responses: Mapping[str, StatusResponse]) -> None:
+        """Set the nodes' round trips and stalls; ``responses`` has those of this project's nodes, by address."""
+        leader = responses.get(self.leader.address) if self.leader else None
+        if leader is not None:
+            self.nodes = [_compared(node, responses.get(node.address), leader) for node in self.nodes]
+
     def place(self, configuration: GetConfigurationResponse) -> None:
         """Set the suffrage of all nodes by the leader's ``configuration``, and how far they are behind the leader."""
         leader = self.leader
@@ -189,6 +219,23 @@ class ClusterStatus:
         return max(0, sum(node.answers for node in self.voters) - len(self.cut_off) - self.quorum)
 
 
+def _compared(node: MemberStatus, own: StatusResponse | None, leader: StatusResponse) -> MemberStatus:
+    node = msgspec.structs.replace(node, round_trip_ms=leader.round_trips_ms.get(node.id))
+    if own is None or not node.answers:
+        return node
+    # After a quiet time, a healthy node has been idle too, and lacks the newest entry for a moment.
+    is_behind = own.applied_index < leader.earlier_commit_index
+    if not is_behind or own.apply_idle_ms < 1000 * STALL_S:
+        return node
+    transfer = leader.slow_transfers.get(node.id) or SlowTransfer()
+    return msgspec.structs.replace(
+        node,
+        apply_stall_ms=own.apply_idle_ms,
+        gets_snapshot=transfer.is_snapshot,
+        gets_entry_bytes=transfer.entry_bytes,
+    )
+
+
 def _suffrage(server: GetConfigurationResponse.Server) -> MemberSuffrage:
     return MemberSuffrage.VOTER if server.suffrage == GetConfigurationResponse.Server.VOTER else MemberSuffrage.NONVOTER
 
@@ -199,18 +246,31 @@ async def probe_cluster(
     """Ask the named nodes and all other members for their status.
 
     Repeats this for about ``timeout_s``, until all hashes are known for a common index, and no node that has answered
-    is silent.  Without ``with_hashes`` it does not ask for hashes, which take the nodes some time.
+    is silent.  Without ``with_hashes`` it does not ask for hashes, which take the nodes some time.  With a
+    ``timeout_s`` of 0, a distant node may be missing until its connection is made, so the caller has to probe again.
     """
     ids = await known_members(admin, addresses)
     everyone = [*dict.fromkeys((*addresses, *ids))]
     found = ClusterStatus()
     have_answered: set[str] = set()
+    have_been_asked: set[str] = set()
     clock = asyncio.get_running_loop().time
     deadline = clock() + timeout_s
     while True:
-        asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
-        found.note(_of_one_cluster(_each_once(await asyncio.gather(*asked)), ids))
+        # Only the first call to a node has to wait for the handshakes.
+        connecting = set(everyone) - have_been_asked if timeout_s else set()
+        have_been_asked.update(everyone)
+        asked = (
+            _standing(admin, each, ids.get(each, ""), with_hash=with_hashes, is_connecting=each in connecting)
+            for each in everyone
+        )
+        answers = await asyncio.gather(*asked)
+        found.note(_of_one_cluster(_each_once(answers), ids))
         members = await _place(admin, found)
+        found.compare_with_leader({node.address: response for node, response in answers if response is not None})
+        if not (ids or members):
+            # The connections were not ready for the first question, and the leader may be at none of these addresses.
+            members = await known_members(admin, [node.address for node in found.nodes if node.answers])
         answering = {node.id or node.address for node in found.nodes if node.answers}
         have_answered |= answering
         # Fewer nodes meet at one index sooner, so the hashes tend to settle in the very round in which a node is late.
@@ -224,13 +284,14 @@ async def probe_cluster(
             await asyncio.sleep(_PAUSE_S)
 
 
-def _each_once(answers: Iterable[tuple[MemberStatus, str]]) -> list[MemberStatus]:
-    """One status of each node, given with the address that the node has among the members.
+def _each_once(answers: Iterable[tuple[MemberStatus, StatusResponse | None]]) -> list[MemberStatus]:
+    """One status of each node, by the address that the node has among the members.
 
     It may be reached at another one, as from outside of a container, and perhaps only there.
     """
     found: dict[str, MemberStatus] = {}
-    for node, own_address in answers:
+    for node, response in answers:
+        own_address = (response.address if response else "") or node.address
         if own_address not in found or not found[own_address].answers:
             found[own_address] = node
     return list(found.values())
@@ -277,18 +338,39 @@ async def known_members(admin: Admin, addresses: Sequence[str]) -> dict[str, str
     return {}
 
 
-async def _standing(admin: Admin, address: str, known_id: str, *, with_hash: bool) -> tuple[MemberStatus, str]:
-    """The status, and the node's own address as far as it is known."""
+async def ask_twice(call: Callable[[float], Awaitable[T]]) -> T:
+    """Return ``await call(timeout_s)``; if it times out, repeat it once with a longer timeout.
+
+    To a distant node, TLS handshakes or a lost packet can take up the whole first timeout.  A handshake continues after
+    its call has timed out.
+    """
+    timeout = LinkTimeout(ATTEMPT_S)
     try:
-        status = await admin.status(address)
+        return await call(timeout.limit_s())
+    except grpc.aio.AioRpcError as error:
+        if error.code() is not grpc.StatusCode.DEADLINE_EXCEEDED:
+            raise
+    timeout.expired()
+    return await call(timeout.limit_s())
+
+
+async def _standing(
+    admin: Admin, address: str, known_id: str, *, with_hash: bool, is_connecting: bool
+) -> tuple[MemberStatus, StatusResponse | None]:
+    """The status, and the response that it was made from if the node is one of this project."""
+    try:
+        if is_connecting:
+            status = await ask_twice(lambda timeout_s: admin.status(address, timeout_s=timeout_s))
+        else:
+            status = await admin.status(address)
     except grpc.aio.AioRpcError as error:
         if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
-            return MemberStatus(address, known_id), address
-        return await _foreign(admin, address, known_id), address
+            return MemberStatus(address, known_id), None
+        return await _foreign(admin, address, known_id), None
     if with_hash:
         with contextlib.suppress(grpc.aio.AioRpcError):  # no hash: the state is being replaced or has none
             status = await admin.status(address, state_hash=True, timeout_s=_HASH_S)
-    return _of_status(address, status), status.address or address
+    return _of_status(address, status), status
 
 
 def _of_status(address: str, status: StatusResponse) -> MemberStatus:
@@ -313,6 +395,7 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         certificate_ends_at=status.certificate_ends_at,
         authority_ends_at=status.authority_ends_at,
         snapshot_fault=status.snapshot_fault,
+        commit_stall_ms=status.commit_stall_ms,
     )
 
 

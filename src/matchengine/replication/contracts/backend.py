@@ -27,6 +27,11 @@ from matchengine.util.histogram import Histogram
 
 T = TypeVar("T")
 
+#: The log and ``cluster status`` name a disk whose syncs take longer, and so does an alert in ``ops/alerts.yml``.
+SLOW_SYNC_US: Final = 100_000
+#: They name commits or a follower that stand still for so many seconds, which is longer than a failover takes.
+STALL_S: Final = 5
+
 
 class BackendName(StrEnum):
     """What replicates the log: this library's own backend, or HashiCorp Raft in a separate process."""

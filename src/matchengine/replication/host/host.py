@@ -23,6 +23,7 @@ from matchengine.replication.backends.choose import reserve_ports
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.group import Group
+from matchengine.replication.host.progress_watch import ProgressWatch
 from matchengine.replication.host.result_warnings import warn_of_results
 from matchengine.replication.host.state_trial import state_trial_of
 from matchengine.replication.raft.types import Configuration, Index
@@ -75,6 +76,7 @@ class Host:
         self.tls = open_tls(config, has_clients=isinstance(machine, SessionMachine))
         self.group = Group(config, machine, self.tls, self._group_stopped, clock=clock, read_floor=read_floor)
         self.admission = Admission(config, self.group.read_index)
+        self.progress_watch = ProgressWatch(self.group.status)
         warn_of_results(config.id, machine)
         self._trial = state_trial_of(self.group)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -115,6 +117,7 @@ class Host:
             await self.group.open()
         for work in self.group.tasks():
             self.run_until_stopped(work)
+        self.run_until_stopped(self.progress_watch.keep_watching())
         if self._trial is not None:
             self.run_until_stopped(self._trial.keep_trying())
         try:

@@ -83,8 +83,9 @@ class RaftNode(compat.OldRaftNodeMembers):
             clock=clock,
             read_floor=read_floor,
         )
-        # These two are for the package's own services.
+        # These three are for the package's own services.
         self.group, self.admission = self._host.group, self._host.admission
+        self.progress_watch = self._host.progress_watch
         #: The node's certificate, and the authorities that it trusts; None without TLS.
         self.tls = self._host.tls
         #: The feature levels of the cluster and its members; see ``docs/reference/levels.md``.

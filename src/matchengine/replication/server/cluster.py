@@ -27,6 +27,7 @@ from matchengine.v1.cluster_pb2_grpc import (
 )
 
 if TYPE_CHECKING:
+    from matchengine.replication.host.progress_watch import Stalls
     from matchengine.replication.host.raft_node import RaftNode
 
 PEER_SERVICE: Final = "matchengine.v1.Peer"
@@ -83,6 +84,8 @@ class ClusterService(ClusterServicer):
         own = current(self._node.tls)
         is_serving = self._node.group.first_contact.is_confirmed
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
+        watch = self._node.progress_watch
+        stalls = watch.stalls(status)
         return cluster_pb2.StatusResponse(
             id=status.id,
             address=status.address,
@@ -113,6 +116,11 @@ class ClusterService(ClusterServicer):
             authority_ends_at=0 if own is None else int(own.authority_ends_at),
             snapshot_fault=status.snapshot_fault,
             snapshotting_voter=self._node.group.snapshot_turns.snapshotting_voter,
+            round_trips_ms={peer: 1000 * seconds for peer, seconds in self._node.group.round_trips_s.items()},
+            commit_stall_ms=int(1000 * stalls.commit_s),
+            apply_idle_ms=int(1000 * stalls.apply_idle_s),
+            earlier_commit_index=watch.earlier_commit_index,
+            slow_transfers=_slow_transfers(stalls),
         )
 
     @unary
@@ -157,6 +165,14 @@ class ClusterService(ClusterServicer):
         index, digest = await self._node.examine_copy(lambda: begin_state_hash(machine))
         self._node.group.replica_check.note_state_hash(index, digest)
         return index, digest
+
+
+def _slow_transfers(stalls: Stalls) -> dict[str, cluster_pb2.SlowTransfer]:
+    return {
+        peer: cluster_pb2.SlowTransfer(is_snapshot=follower.gets_snapshot, entry_bytes=follower.sending_bytes)
+        for peer, follower in stalls.followers.items()
+        if follower.gets_snapshot or follower.sending_bytes
+    }
 
 
 def _levels_of(message: cluster_pb2.FeatureLevels) -> Levels:

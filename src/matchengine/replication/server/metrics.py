@@ -66,6 +66,7 @@ class MetricsPage:
         is_readable = await self._is_readable()
         families += self._process.collect()
         families += _of_status(status, self._node.config.timing)
+        families += _of_progress(self._node, status)
         families += _of_time(self._node)
         families += _of_jobs(self._node)
         if self._node.measurements is not None:
@@ -151,6 +152,13 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
             yield family("failure_tolerance", text, _failure_tolerance(status))
     yield from _of_peers(status, timing.tick_ms / 1000)
     yield from _of_traffic(status)
+
+
+def _of_progress(node: RaftNode, status: EngineStatus) -> Iterator[Metric]:
+    text = "Median duration of the log's syncs of the last seconds."
+    yield family("recent_sync_seconds", text, status.fsync_us / 1e6)
+    text = "On the leader: how long entries have waited while none was committed."
+    yield family("commit_stall_seconds", text, node.progress_watch.stalls(status).commit_s)
 
 
 def _of_time(node: RaftNode) -> Iterator[Metric]:
