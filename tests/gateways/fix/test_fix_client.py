@@ -99,7 +99,7 @@ class Gateway:
 
     def __init__(self, exchange, tasks):
         self.client = FixClient(
-            "X", "ALICE", SessionSettings(1), exchange, exchange, exchange, exchange, tasks, self.changed
+            "X", "ALICE", SessionSettings(1), exchange, exchange, exchange, exchange, exchange, tasks, self.changed
         )
         self.clients = {"ALICE": self.client}
         self.links = set()

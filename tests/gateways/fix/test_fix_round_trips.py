@@ -7,11 +7,15 @@ import asyncio
 from contextlib import asynccontextmanager
 
 import pytest
-from tests.gateways.fix.fix_desk import desk, exchange_node, gateway  # noqa: F401 - fixtures
+from tests.gateways.fix.fix_desk import desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
+from fix_client import FixClient
+from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog
+from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.gathering import Gathering
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.client.exchange import BUY
@@ -98,3 +102,24 @@ async def test_a_name_that_another_session_has_just_used_again_is_not_too_late(c
         at.exchange.account = 1
         await at.exchange.new_order("XYZ", BUY, "10", "50", cl_ord_id="x")
         assert (await ask(at, "F", "c", {41: "x"}, answers=2))[0] == "4"
+
+
+async def test_further_sessions_open_no_further_connections_to_the_nodes(trading, exchange_node, monkeypatch):
+    pools = set()
+    get = Channels.get
+    monkeypatch.setattr(Channels, "get", lambda pool, address: pools.add(pool) or get(pool, address))
+    sessions = {f"S{account}": SessionSettings(account) for account in range(1, 9)}
+    (address,) = free_addresses(1)
+    clients = [FixClient(address, name) for name in sessions]
+    async with trading(level=4):
+        config = gateway_module.GatewayConfig(address, "MATCHENGINE", sessions, exchange_node.served_at)
+        running = asyncio.create_task(gateway_module.FixGateway(config).run())
+        try:
+            for client in clients:
+                await log_on(client)
+            assert len(pools) < len(sessions)
+        finally:
+            for client in clients:
+                client.disconnect()
+            running.cancel()
+            await asyncio.gather(running, return_exceptions=True)

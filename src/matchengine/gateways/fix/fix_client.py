@@ -49,6 +49,7 @@ _RESTORED: Final = "the exchange was restored from a backup, and what happened a
 class FixClient:
     """The client ``comp_id`` of the exchange ``own_id``.
 
+    ``reader`` reads its account, and ``market_reader`` follows the market data to which it subscribes.
     ``on_change()`` is called when there is something to send.  What runs for the client belongs to ``tasks``.
     For ``market_ns``, see :class:`gateway.GatewayConfig`.  The client's messages are counted in ``requests``.
     """
@@ -60,6 +61,7 @@ class FixClient:
         settings: SessionSettings,
         exchange: GatewayClient,
         reader: ExchangeReader,
+        market_reader: ExchangeReader,
         all_reports: SharedReports,
         log: SessionLog,
         tasks: asyncio.TaskGroup,
@@ -73,6 +75,7 @@ class FixClient:
         self._name = f"{own_id}/{comp_id}"
         self._exchange = exchange
         self._reader = reader
+        self._market_reader = market_reader
         self._all_reports = all_reports
         self._log = log
         self._requests = requests or RequestCounts()
@@ -364,7 +367,7 @@ class FixClient:
         self._untold = []
         following = self.start(self._trader.feed.follow(link))
         renewing = self.start(self._trader.renew()) if self._cancels and not self._market_ns else None
-        market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self.on_change)
+        market_data = MarketData(self._trader.session, self._market_reader, self.start, link.until_read, self.on_change)
         sending_trades = self.start(self._trader.queries.send_trades(link, self._trader.feed.send))
         self._seat = Seat(link, following, sending_trades, renewing, market_data)
         self._is_away = asyncio.Event()

@@ -190,14 +190,18 @@ class FixGateway:
             # Its one stream has the reports of all clients, which are too many for a small window.
             shared = await stack.enter_async_context(self._reader(1, None))
             all_reports = shared.shared_reports(lambda: exchange.leader)
+            # The reads of all sessions share connections, messages, and what is known about the nodes.
+            accounts_reader = await stack.enter_async_context(self._reader(1, None))
             for comp_id, settings in config.sessions.items():
-                reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
+                # A client may follow more streams than its share of one connection.  This connects at its first use.
+                market_reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
                 self.clients[comp_id] = FixClient(
                     config.comp_id,
                     comp_id,
                     settings,
                     exchange,
-                    reader,
+                    accounts_reader.for_account(settings.account),
+                    market_reader,
                     all_reports,
                     log,
                     self._tasks,
