@@ -18,13 +18,19 @@ from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import GapError, NothingNewError, StoppedError, StorageError
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.shared_reads import SharingChannel
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
+from matchengine.tools.audit import sources
+from matchengine.tools.audit.run import Audit
+from matchengine.tools.audit.sources import of_cluster
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue import journal_repair
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal_compression import expanded
 from matchengine.venue.journal_status import gap_lines, lost
 from matchengine.venue.server import journal_upkeep
 
@@ -204,9 +210,9 @@ async def test_damage_is_found_without_a_reader_and_repaired_when_a_node_has_the
 async def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_less_often(venue, monkeypatch, caplog):
     rounds, copy = [], journal_upkeep._copy_from_members
 
-    async def counted(node, keeper):
+    async def counted(node, keeper, repair):
         rounds.append(asyncio.get_running_loop().time())
-        return await copy(node, keeper)
+        return await copy(node, keeper, repair)
 
     monkeypatch.setattr(journal_upkeep, "_copy_from_members", counted)
     await venue.start("a")
@@ -375,6 +381,78 @@ async def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_chec
         assert (oldest.index, engine.totals()) == (old.dropped, (0, 4, 2))
         with pytest.raises(grpc.aio.AioRpcError, match="keeps no checkpoint at entry 1"):
             await stub.Checkpoint(pb.CheckpointRequest(index=1)).read()
+
+
+async def audited(venue, name):
+    """The source and the findings of an audit of one node."""
+    async with contextlib.AsyncExitStack() as stack:
+        channels = Channels()
+        stack.push_async_callback(channels.close)
+        source = await of_cluster([venue.nodes[name].config.address], channels, name)
+        audit = Audit(source)
+        await audit.run()
+    return source, audit.findings
+
+
+async def test_a_repair_and_an_audit_get_the_journal_compressed_and_an_older_client_gets_it_plain(venue, monkeypatch):
+    received = []
+    monkeypatch.setattr(journal_repair, "expanded", lambda response: received.append(response) or expanded(response))
+
+    def take_forms():
+        forms = {(type(each), bool(each.compressed)) for each in received}
+        received.clear()
+        return forms
+
+    await venue.start("a")
+    await venue.trade()
+    await venue.snapshot()
+    await venue.join("b")
+    await venue.has_everything("b")
+    assert (pb.BatchesResponse, True) in take_forms()
+    assert await venue.batches("b") == await venue.batches("a") != []
+    _, findings = await audited(venue, "b")
+    assert findings.is_whole
+    assert take_forms() == {(pb.BatchesResponse, True), (pb.CheckpointResponse, True)}
+
+
+async def test_an_audit_gives_a_node_that_has_answered_the_same_long_time_for_every_call(venue, monkeypatch):
+    node = await venue.start("a")
+    await venue.trade()
+    monkeypatch.setattr(sources, "backup_sources", AsyncMock(return_value=[node.config.address]))
+    timeouts_s = {}
+    unary_unary = SharingChannel.unary_unary
+
+    def noting_timeouts(channel, method, *codecs, **options):
+        call = unary_unary(channel, method, *codecs, **options)
+
+        def noted(request, timeout):
+            timeouts_s.setdefault(method.rpartition("/")[2], set()).add(timeout)
+            return call(request, timeout=timeout)
+
+        return noted
+
+    monkeypatch.setattr(SharingChannel, "unary_unary", noting_timeouts)
+    source, _ = await audited(venue, "a")
+    assert source.members == ["a"]
+    assert timeouts_s == {"Status": {60}, "GetConfiguration": {60}, "Checkpoints": {60}}
+
+
+async def test_a_repair_asks_all_members_at_once_who_they_are(venue, monkeypatch):
+    await venue.start("a")
+    await venue.trade()
+    await venue.join("b")
+    await venue.snapshot()
+    is_member = journal_upkeep._is_member
+    both_are_asked = asyncio.Barrier(2)
+
+    async def when_both_are_asked(*arguments):
+        await both_are_asked.wait()
+        return await is_member(*arguments)
+
+    monkeypatch.setattr(journal_upkeep, "_is_member", when_both_are_asked)
+    await venue.join("c")
+    await venue.has_everything("c")
+    assert venue.journal("c").view.segments
 
 
 async def test_a_peer_without_a_journal_is_waited_for(venue, monkeypatch, caplog):

@@ -174,6 +174,7 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, journal
         await shield(asyncio.to_thread(job))
         show(index - sum(gap.until - gap.after for gap in journal.view.missing), index)
 
+    repair = JournalRepair(journal, write)
     fruitless, failures = 0, {}
     try:
         with progress("copying the journal") as show:
@@ -182,7 +183,7 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, journal
                 sources = await backup_sources(Admin(channels), addresses)
                 stubs = {address: JournalStub(channels.get(address)) for address in sources}
                 # With 0, only what the nodes have dropped is given up.  What they lack may be on one that is down.
-                failures = await JournalRepair(journal, write).copy_from(stubs, 0)
+                failures = await repair.copy_from(stubs, 0)
                 fruitless = fruitless + 1 if journal.view.missing == missing else 0
     finally:
         await channels.close()

@@ -254,18 +254,20 @@ class DropCopyResponse(_message.Message):
     def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., index: _Optional[int] = ..., more: _Optional[bool] = ..., gap_until: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class BatchesRequest(_message.Message):
-    __slots__ = ("after", "until", "commands", "reports", "updates")
+    __slots__ = ("after", "until", "commands", "reports", "updates", "compressed")
     AFTER_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
     COMMANDS_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     UPDATES_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSED_FIELD_NUMBER: _ClassVar[int]
     after: int
     until: int
     commands: bool
     reports: bool
     updates: bool
-    def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ..., commands: _Optional[bool] = ..., reports: _Optional[bool] = ..., updates: _Optional[bool] = ...) -> None: ...
+    compressed: bool
+    def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ..., commands: _Optional[bool] = ..., reports: _Optional[bool] = ..., updates: _Optional[bool] = ..., compressed: _Optional[bool] = ...) -> None: ...
 
 class JournalBatch(_message.Message):
     __slots__ = ("index", "exchange_time", "command", "level", "appended_at", "client", "reports", "updates", "more", "marks")
@@ -292,18 +294,20 @@ class JournalBatch(_message.Message):
     def __init__(self, index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., command: _Optional[bytes] = ..., level: _Optional[int] = ..., appended_at: _Optional[int] = ..., client: _Optional[str] = ..., reports: _Optional[bytes] = ..., updates: _Optional[bytes] = ..., more: _Optional[bool] = ..., marks: _Optional[bytes] = ...) -> None: ...
 
 class BatchesResponse(_message.Message):
-    __slots__ = ("batches", "index", "instruments", "complete_since", "assets")
+    __slots__ = ("batches", "index", "instruments", "complete_since", "assets", "compressed")
     BATCHES_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     ASSETS_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSED_FIELD_NUMBER: _ClassVar[int]
     batches: _containers.RepeatedCompositeFieldContainer[JournalBatch]
     index: int
     instruments: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Instrument]
     complete_since: int
     assets: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Asset]
-    def __init__(self, batches: _Optional[_Iterable[_Union[JournalBatch, _Mapping]]] = ..., index: _Optional[int] = ..., instruments: _Optional[_Iterable[_Union[_exchange_pb2.Instrument, _Mapping]]] = ..., complete_since: _Optional[int] = ..., assets: _Optional[_Iterable[_Union[_exchange_pb2.Asset, _Mapping]]] = ...) -> None: ...
+    compressed: bytes
+    def __init__(self, batches: _Optional[_Iterable[_Union[JournalBatch, _Mapping]]] = ..., index: _Optional[int] = ..., instruments: _Optional[_Iterable[_Union[_exchange_pb2.Instrument, _Mapping]]] = ..., complete_since: _Optional[int] = ..., assets: _Optional[_Iterable[_Union[_exchange_pb2.Asset, _Mapping]]] = ..., compressed: _Optional[bytes] = ...) -> None: ...
 
 class JournalStatusRequest(_message.Message):
     __slots__ = ()
@@ -376,13 +380,17 @@ class CheckpointsResponse(_message.Message):
     def __init__(self, checkpoints: _Optional[_Iterable[_Union[JournalCheckpoint, _Mapping]]] = ...) -> None: ...
 
 class CheckpointRequest(_message.Message):
-    __slots__ = ("index",)
+    __slots__ = ("index", "compressed")
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSED_FIELD_NUMBER: _ClassVar[int]
     index: int
-    def __init__(self, index: _Optional[int] = ...) -> None: ...
+    compressed: bool
+    def __init__(self, index: _Optional[int] = ..., compressed: _Optional[bool] = ...) -> None: ...
 
 class CheckpointResponse(_message.Message):
-    __slots__ = ("data",)
+    __slots__ = ("data", "compressed")
     DATA_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSED_FIELD_NUMBER: _ClassVar[int]
     data: bytes
-    def __init__(self, data: _Optional[bytes] = ...) -> None: ...
+    compressed: bytes
+    def __init__(self, data: _Optional[bytes] = ..., compressed: _Optional[bytes] = ...) -> None: ...

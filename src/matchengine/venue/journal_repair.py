@@ -1,7 +1,7 @@
 """Copies the missing ranges and checkpoints of a journal from nodes: for another node, or for a backup.
 
 Rules of this file.  Each segment is durable as soon as it is copied, so the next attempt goes on from there.  Memory
-holds one segment or one checkpoint.
+holds one segment or one checkpoint.  A timeout applies to one response, and doubles for a node that has missed it.
 """
 
 from __future__ import annotations
@@ -10,28 +10,37 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import grpc
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.client.grpc_calls import failure_text
 from matchengine.replication.contracts.keeper import Job
+from matchengine.util.link_timeout import LinkTimeout
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.journal import TABLE_BYTES, Journal
 from matchengine.venue.journal.ranges import Range, difference, intersection
 from matchengine.venue.journal.records import ExecutedBatch
+from matchengine.venue.journal_compression import UnreadableResponseError, expanded
 
 #: The window of flow control for channels that copy.
 UNREAD_BYTES: Final = 4 * 2**20
 #: Why a node of an earlier release cannot be read.
 NO_JOURNAL: Final = "it has no journal; upgrade it"
 _IS_BEHIND: Final = "it has yet to execute these entries"
-#: How long a node may take for each response.
+#: How long a node may take for each response, which includes the time of nearly 2 MB on a slow link.
 _RESPONSE_S: Final = 30.0
 #: What a batch takes beside its records.
 _BATCH_BYTES: Final = 512
+
+
+class _Peer(NamedTuple):
+    """A node that is copied from, and how long each response of its streams may take."""
+
+    stub: JournalStub
+    timeout_s: float
 
 
 class JournalRepair:
@@ -44,11 +53,13 @@ class JournalRepair:
         self,
         journal: Journal,
         write: Callable[[Job], Awaitable[None]],
-        read: Callable[[Any], AsyncGenerator[Any]] | None = None,
+        read: Callable[[Any, float], AsyncGenerator[Any]] | None = None,
     ) -> None:
         self._read = read or responses_of
         self._journal = journal
         self._write = write
+        #: Of the nodes that have missed a timeout since their last whole turn, by name.
+        self._timeouts: dict[str, LinkTimeout] = {}
 
     async def copy_from(self, nodes: Mapping[str, JournalStub], other_members: int) -> dict[str, str]:
         """Ask each of ``nodes`` once for all that is missing; returns why some of them could not be read, by name.
@@ -58,19 +69,27 @@ class JournalRepair:
         """
         before, failures, statuses = self._journal.view.missing, {}, []
         for name, stub in nodes.items():
+            timeout = self._timeouts.setdefault(name, LinkTimeout(_RESPONSE_S))
+            peer = _Peer(stub, timeout.limit_s())
             try:
                 statuses.append(await stub.Status(pb.JournalStatusRequest(), timeout=_RESPONSE_S))
                 await self._learn(statuses[-1])
                 for gap in self._journal.view.missing:
-                    await self._copy(stub, gap.after, min(gap.until, statuses[-1].index))
-                await self._copy_wanted_checkpoints(stub)
+                    await self._copy(peer, gap.after, min(gap.until, statuses[-1].index))
+                await self._copy_wanted_checkpoints(peer)
                 if any(gap.until > statuses[-1].index for gap in self._journal.view.missing):
                     failures[name] = _IS_BEHIND
             except grpc.aio.AioRpcError as error:
                 is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
                 failures[name] = NO_JOURNAL if is_older else failure_text("it", error)
+            except UnreadableResponseError as error:
+                failures[name] = str(error)
             except TimeoutError:
-                failures[name] = f"it has sent nothing for {_RESPONSE_S:.0f} s"
+                failures[name] = f"it has sent nothing for {peer.timeout_s:.0f} s"
+                timeout.expired()
+            else:
+                # Not after each quick response: the small ones of a segment may come before the one that was too slow.
+                del self._timeouts[name]
         if before and self._journal.view.missing == before and not failures and len(nodes) >= other_members:
             if other_members:
                 dropped = max((each.dropped for each in statuses if self._keeps_as_much(each)), default=0)
@@ -107,40 +126,39 @@ class JournalRepair:
         elif unrecorded := difference(intersection(view.missing, view.unrecorded), view.accepted):
             await self._write(partial(self._journal.accept, unrecorded))
 
-    async def _copy(self, stub: JournalStub, after: int, until: int) -> None:
+    async def _copy(self, peer: _Peer, after: int, until: int) -> None:
         """Copy what the node has of a range.  Segments end at its checkpoints, where the retention cuts."""
-        listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_RESPONSE_S)
+        listed = await peer.stub.Checkpoints(pb.CheckpointsRequest(), timeout=_RESPONSE_S)
         since = 0
         for checkpoint in (each for each in listed.checkpoints if after <= each.index < until):
-            await self._copy_batches(stub, after, checkpoint.index, since)
+            await self._copy_batches(peer, after, checkpoint.index, since)
             after, since = checkpoint.index, checkpoint.exchange_time
             # Before the batches after it, because only missing ranges are searched for all their checkpoints.
-            await self._copy_checkpoint(stub, checkpoint)
-        await self._copy_batches(stub, after, until, since)
+            await self._copy_checkpoint(peer, checkpoint)
+        await self._copy_batches(peer, after, until, since)
 
-    async def _copy_wanted_checkpoints(self, stub: JournalStub) -> None:
+    async def _copy_wanted_checkpoints(self, peer: _Peer) -> None:
         """Copy those that were damaged here, and the earliest one for entries that have none."""
         if self._journal.view.without_checkpoint or self._journal.view.damaged_checkpoints:
-            listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_RESPONSE_S)
+            listed = await peer.stub.Checkpoints(pb.CheckpointsRequest(), timeout=_RESPONSE_S)
             for checkpoint in listed.checkpoints:
                 view, index = self._journal.view, checkpoint.index
                 if index in view.damaged_checkpoints or any(a <= index < b for a, b in view.without_checkpoint):
-                    await self._copy_checkpoint(stub, checkpoint)
+                    await self._copy_checkpoint(peer, checkpoint)
 
-    async def _copy_checkpoint(self, stub: JournalStub, checkpoint: pb.JournalCheckpoint) -> None:
+    async def _copy_checkpoint(self, peer: _Peer, checkpoint: pb.JournalCheckpoint) -> None:
         view, index = self._journal.view, checkpoint.index
         if index >= view.dropped and all(each.entry != index for each in view.checkpoints):
-            async with aclosing(self._read(stub.Checkpoint(pb.CheckpointRequest(index=index)))) as responses:
+            async with aclosing(self._read(open_checkpoint(peer.stub, index), peer.timeout_s)) as responses:
                 chunks = [response.data async for response in responses]
             await self._write(partial(self._journal.add_checkpoint, index, checkpoint.exchange_time, chunks))
 
-    async def _copy_batches(self, stub: JournalStub, after: int, until: int, since: int) -> None:
+    async def _copy_batches(self, peer: _Peer, after: int, until: int, since: int) -> None:
         """``since`` is the exchange's time at ``after``, if it is known."""
         while (after := max(after, self._journal.view.dropped)) < until:
-            request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True)
             parts, size, whole, gap = list[pb.JournalBatch](), 0, after, None
             # A stream for each segment, because the node would hold its next responses while this one is written.
-            async with aclosing(self._read(stub.Batches(request))) as responses:
+            async with aclosing(self._read(open_batches(peer.stub, after, until), peer.timeout_s)) as responses:
                 async for response in responses:
                     if response.complete_since:
                         gap = response
@@ -157,11 +175,25 @@ class JournalRepair:
             after, since = (whole, 0) if gap is None else (gap.index, gap.complete_since - 1)
 
 
-async def responses_of(call: Any) -> AsyncGenerator[Any]:
-    """The responses of a stream, which ends with them; TimeoutError if the node is silent."""
+def open_batches(stub: JournalStub, after: int, until: int) -> Any:
+    """A stream of all that a node has of these entries, for :func:`responses_of`."""
+    request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True, compressed=True)
+    return stub.Batches(request)
+
+
+def open_checkpoint(stub: JournalStub, index: int) -> Any:
+    """A stream of a node's checkpoint, for :func:`responses_of`."""
+    return stub.Checkpoint(pb.CheckpointRequest(index=index, compressed=True))
+
+
+async def responses_of(call: Any, timeout_s: float = _RESPONSE_S) -> AsyncGenerator[Any]:
+    """The plain responses of a stream, which ends with them.
+
+    Raises TimeoutError if the node is silent for ``timeout_s``, and UnreadableResponseError.
+    """
     try:
-        while (response := await asyncio.wait_for(call.read(), _RESPONSE_S)) is not grpc.aio.EOF:
-            yield response
+        while (response := await asyncio.wait_for(call.read(), timeout_s)) is not grpc.aio.EOF:
+            yield expanded(response)
     finally:
         call.cancel()
 

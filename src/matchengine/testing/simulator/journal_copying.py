@@ -71,7 +71,7 @@ class JournalCopying:
         others = {name: cluster.hosts[name].process for name in members if name != process.id}
         stubs: dict[str, Any] = {name: _Stub(cluster, process, peer) for name, peer in others.items() if peer}
         try:
-            await JournalRepair(keeper.journal, write, lambda stream: stream).copy_from(stubs, len(others))
+            await JournalRepair(keeper.journal, write, lambda stream, _timeout_s: stream).copy_from(stubs, len(others))
         except (StorageError, ValueError) as error:
             process.replica.stop(error)
         self._busy.remove(process)

@@ -22,15 +22,19 @@ from matchengine.replication.storage.backup_file import read_header, unpack_file
 from matchengine.replication.storage.scratch_files import UntouchedFiles, file_system_for
 from matchengine.util.scratch import scratch_directory
 from matchengine.v1 import journal_pb2 as pb
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.cursors import Batches, batches_after
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.view import Checkpoint
+from matchengine.venue.journal_compression import UnreadableResponseError
 from matchengine.venue.journal_keeper import DIRECTORY
-from matchengine.venue.journal_repair import responses_of, whole_batches
+from matchengine.venue.journal_repair import open_batches, open_checkpoint, responses_of, whole_batches
+from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest
+from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
-#: A node hashes its whole state before it answers.
+#: For each call to a node that has answered before.  It may be hashing its whole state.
 _ANSWER_S: Final = 60.0
 _READ_BYTES: Final = 2**20
 
@@ -69,8 +73,7 @@ class Source:
 async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "") -> Source:
     """The journal of the node with this id, or else of a follower that lacks least; with the hashes of all nodes."""
     admin, kept, failures = Admin(channels), {}, []
-    answering = await backup_sources(admin, addresses)
-    statuses = {address: status for address in answering if (status := await admin.try_status(address))}
+    statuses = await _statuses_of(admin, await backup_sources(admin, addresses))
     named = [address for address, status in statuses.items() if node in ("", status.id)]
     if node and not named:
         raise MatchEngineError(
@@ -92,7 +95,7 @@ async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "
     found = await asyncio.gather(*(_hash_of(admin, each) for each in others), return_exceptions=True)
     with _reading(own.id):
         hashes = [await _hash_of(admin, chosen), *(each for each in found if isinstance(each, StateHash))]
-        members = [server.id for server in (await admin.configuration(chosen)).servers]
+        members = await _member_ids(channels.get(chosen))
         listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_ANSWER_S)
     return Source(
         f"node {own.id}",
@@ -108,6 +111,18 @@ async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "
     )
 
 
+async def _statuses_of(admin: Admin, addresses: Sequence[str]) -> dict[str, StatusResponse]:
+    """The status of each node that still answers, in the order of the addresses."""
+    asked = (admin.status(address, timeout_s=_ANSWER_S) for address in addresses)
+    found = zip(addresses, await asyncio.gather(*asked, return_exceptions=True), strict=True)
+    return {address: status for address, status in found if isinstance(status, StatusResponse)}
+
+
+async def _member_ids(channel: grpc.aio.Channel) -> list[str]:
+    found = await RaftAdminStub(channel).GetConfiguration(GetConfigurationRequest(), timeout=_ANSWER_S)
+    return [server.id for server in found.servers]
+
+
 async def _hash_of(admin: Admin, address: str) -> StateHash:
     status = await admin.status(address, state_hash=True, timeout_s=_ANSWER_S)
     return StateHash(status.applied_index, f"node {status.id}", status.state_hash.hex())
@@ -119,15 +134,16 @@ def _reading(node: str) -> Iterator[None]:
         yield
     except grpc.aio.AioRpcError as error:
         raise MatchEngineError(f"{failure_text(f'node {node}', error)}; begin again") from error
+    except UnreadableResponseError as error:
+        raise MatchEngineError(f"node {node}: {error}; choose another one with --node") from error
     except TimeoutError:
         raise MatchEngineError(f"node {node} has stopped sending; run the audit again") from None
 
 
 async def _batches_of(stub: JournalStub, node: str, after: int, until: int) -> AsyncGenerator[Batches]:
-    request = pb.BatchesRequest(after=after, until=until, commands=True, reports=True, updates=True)
     parts: list[pb.JournalBatch] = []
     with _reading(node):
-        async with aclosing(responses_of(stub.Batches(request))) as responses:
+        async with aclosing(responses_of(open_batches(stub, after, until))) as responses:
             async for response in responses:
                 parts += response.batches
                 if response.index > after:
@@ -139,7 +155,7 @@ async def _batches_of(stub: JournalStub, node: str, after: int, until: int) -> A
 async def _snapshot_of(stub: JournalStub, node: str, index: int) -> list[bytes] | None:
     with _reading(node):
         try:
-            async with aclosing(responses_of(stub.Checkpoint(pb.CheckpointRequest(index=index)))) as responses:
+            async with aclosing(responses_of(open_checkpoint(stub, index))) as responses:
                 return [response.data async for response in responses]
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.NOT_FOUND:

@@ -12,6 +12,7 @@ from matchengine.replication.server.checks import require_level
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal import queries
+from matchengine.venue.journal_compression import compressed
 from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.drop_copy import StreamRequest, send_batches, send_reports
 from matchengine.venue.server.journal_upkeep import JournalUpkeep
@@ -83,9 +84,15 @@ class JournalService(JournalUpkeep):
     @streaming
     async def Batches(self, request: pb.BatchesRequest, send: Callable[[pb.BatchesResponse], Awaitable[None]]) -> None:
         """Everything, in the order of the log."""
+
+        async def send_compressed(response: pb.BatchesResponse) -> None:
+            with self._subscribers.share.working():
+                response = compressed(response)
+            await send(response)
+
         await self._prepare_stream(request)
         with self._subscribers.counted():
-            await send_batches(self._subscribers, request, send)
+            await send_batches(self._subscribers, request, send_compressed if request.compressed else send)
 
     @streaming
     async def DropCopy(

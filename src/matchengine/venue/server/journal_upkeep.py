@@ -22,6 +22,7 @@ from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
+from matchengine.venue.journal_compression import compressed
 from matchengine.venue.journal_repair import NO_JOURNAL, UNREAD_BYTES, JournalRepair
 from matchengine.venue.journal_status import completeness, entries_text, lack_of_room, lost, status_message
 
@@ -76,9 +77,10 @@ class JournalUpkeep(JournalServicer):
         journal = self._keeper.journal
         if any(each.entry == request.index for each in journal.view.checkpoints):
             with contextlib.suppress(DamageError):
-                chunks = journal.read_checkpoint(request.index)
-                while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
-                    await send(pb.CheckpointResponse(data=chunk))
+                plain = (pb.CheckpointResponse(data=chunk) for chunk in journal.read_checkpoint(request.index))
+                responses = map(compressed, plain) if request.compressed else plain
+                while (response := await asyncio.to_thread(next, responses, None)) is not None:
+                    await send(response)
                 return
         raise NotFoundError(f"index: this node keeps no checkpoint at entry {request.index}")
 
@@ -132,6 +134,11 @@ async def _or_stop(
 
 
 async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
+    async def write(job: Job) -> None:
+        await asyncio.to_thread(keeper.write, job)
+
+    # One for all rounds, because it remembers which members need more time.
+    repair = JournalRepair(keeper.journal, write)
     clock = asyncio.get_running_loop().time
     tried: tuple[object, ...] = ()
     pause_s = next_s = 0.0
@@ -144,7 +151,7 @@ async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
         if not view.wanted or (view.wanted == tried and clock() < next_s):
             continue
         pause_s = min(2 * pause_s, _MAX_PAUSE_S) if view.wanted == tried else _POLL_S
-        reasons = await _copy_from_members(node, keeper)
+        reasons = await _copy_from_members(node, keeper, repair)
         tried, next_s, status = view.wanted, clock() + pause_s, _status(node, keeper)
         has_changed = keeper.journal.view.missing != view.missing
         if has_changed and not status.missing:
@@ -158,27 +165,29 @@ async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
                 told = lack
 
 
-async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]:
+async def _copy_from_members(node: RaftNode, keeper: JournalKeeper, repair: JournalRepair) -> list[str]:
     """Ask each other member once; returns why some could not be asked."""
-
-    async def write(job: Job) -> None:
-        await asyncio.to_thread(keeper.write, job)
-
     try:
         await node.read_index()  # so that the members are the present ones
         others = [each for each in (await node.status()).configuration.servers if each.id != node.config.id]
     except MatchEngineError as error:
         return [str(error)]
+    # The leader last: its clients would notice the work.
+    others.sort(key=lambda each: each.id == node.leader_id)
     stubs, absent = {}, {}
     async with contextlib.AsyncExitStack() as opened:
-        # The leader last: its clients would notice the work.
-        for server in sorted(others, key=lambda each: each.id == node.leader_id):
-            channel = await opened.enter_async_context(service_channel(server.address, node.tls, UNREAD_BYTES))
-            if await _is_member(channel, server.id, node.cluster_id):
-                stubs[server.id] = JournalStub(for_cluster(channel, lambda: node.cluster_id))
+        channels = {
+            each.id: await opened.enter_async_context(service_channel(each.address, node.tls, UNREAD_BYTES))
+            for each in others
+        }
+        # Together, so that the timeouts of silent members do not add up.
+        checks = (_is_member(channel, name, node.cluster_id) for name, channel in channels.items())
+        for name, is_member in zip(channels, await asyncio.gather(*checks), strict=True):
+            if is_member:
+                stubs[name] = JournalStub(for_cluster(channels[name], lambda: node.cluster_id))
             else:
-                absent[server.id] = "it does not answer"
-        repair, missing = JournalRepair(keeper.journal, write), keeper.journal.view.missing
+                absent[name] = "it does not answer"
+        missing = keeper.journal.view.missing
         failures = absent | await repair.copy_from(stubs, len(others))
     if keeper.journal.view.missing == missing and all(reason == NO_JOURNAL for reason in failures.values()):
         keeper.lost = missing
