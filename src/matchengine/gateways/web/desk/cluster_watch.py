@@ -20,6 +20,7 @@ from matchengine.replication.client.cluster_check import learn_cluster, successo
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
 from matchengine.replication.client.version_window import require_supported
+from matchengine.util.link_timeout import LinkTimeout
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
@@ -54,6 +55,7 @@ class ClusterWatch:
         self._is_busy = False
         self._leaders: deque[dict[str, Any]] = deque(maxlen=_MAX_LEADERS)
         self._totals: dict[str, Any] | None = None
+        self._totals_timeout = LinkTimeout(_TIMEOUT_S)
 
     async def close(self) -> None:
         """End the connections."""
@@ -127,10 +129,15 @@ class ClusterWatch:
 
     async def _totals_of(self, node: MemberStatus) -> dict[str, Any] | None:
         """The counters from which a page makes rates; None if the node does not tell them."""
+        stub = MarketDataStub(self._channels.get(node.address))
+        began_s = time.monotonic()
         try:
-            found = await MarketDataStub(self._channels.get(node.address)).Totals(TotalsRequest(), timeout=_TIMEOUT_S)
-        except grpc.aio.AioRpcError:
+            found = await stub.Totals(TotalsRequest(), timeout=self._totals_timeout.limit_s())
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED:
+                self._totals_timeout.expired()
             return None
+        self._totals_timeout.answered(time.monotonic() - began_s)
         counts = {"orders": found.orders, "trades": found.trades, "rejects": dict(found.rejects)}
         return {"time": time.time_ns() // 1_000_000, "term": node.term, **counts}
 
