@@ -68,8 +68,8 @@ func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOptio
 		return nil, err
 	}
 	check := newPeerCheck()
-	options := slices.Concat(reconnecting(s.electionTimeout), check.dialOptions(), forBatches(), dial)
-	peers := transport.New(raft.ServerAddress(s.address), options)
+	options := slices.Concat(reconnecting(), check.dialOptions(), forBatches(), dial)
+	peers := transport.New(raft.ServerAddress(s.address), append(options, sendKeepAlives()))
 	guard := newInstallGuard(peers.Transport(), kept.logs)
 	r, err := raft.NewRaft(configure(s), machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
@@ -77,6 +77,8 @@ func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOptio
 	}
 	check.raft.Store(r)
 	go guard.relay(r)
+	standby := &standbyConnections{ownID: raft.ServerID(s.raftID), peers: guard.peerTransport}
+	go standby.keep(r)
 	return &node{r, peers}, nil
 }
 

@@ -36,7 +36,7 @@ func TestAConnectionToAPeerEndsWithItAndComesBackWithIt(t *testing.T) {
 		}
 		return conn, err
 	}
-	options := append(reconnecting(0), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
+	options := append(reconnecting(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	peer, err := grpc.NewClient("passthrough:///peer", options...)
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -58,12 +59,17 @@ func (p *peerCheck) call(
 	ctx context.Context, method string, request, response any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	options ...grpc.CallOption,
 ) error {
-	err := invoke(ctx, method, request, response, cc, options...)
+	var reached peer.Peer
+	err := invoke(ctx, method, request, response, cc, append(options, grpc.Peer(&reached))...)
 	if err == nil {
 		err = p.requireMember(cc.Target(), response)
 	}
-	// An old peer knows no pre-vote.
-	p.note(cc.Target(), err != nil && status.Code(err) != codes.Unimplemented)
+	// Calls fail without reaching anybody while a new connection is in its handshake, which takes long on a slow link.
+	hasReachedServer := reached.Addr != nil
+	// The right server refuses keep-alive calls like any other, and an old one also pre-votes.
+	if hasReachedServer && status.Code(err) != codes.Unimplemented {
+		p.note(cc.Target(), err != nil)
+	}
 	return err
 }
 

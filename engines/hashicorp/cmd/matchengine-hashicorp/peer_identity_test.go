@@ -12,7 +12,9 @@ import (
 	pb "github.com/Jille/raft-grpc-transport/proto"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 )
 
 // agreeingPeer accepts every append under its id.
@@ -77,5 +79,24 @@ func TestANameIsLookedUpAgainWhenTheWrongMemberAnswers(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The server has accepted the connection, and its part of the handshake is still on its way.
+func TestCallsThatReachNobodyDoNotEndANewConnection(t *testing.T) {
+	peer, err := grpc.NewClient("passthrough:///c", grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer peer.Close()
+	conn, _ := net.Pipe()
+	check := newPeerCheck()
+	check.links[peer.Target()] = &link{conn: conn}
+	failAtOnce := func(context.Context, string, any, any, *grpc.ClientConn, ...grpc.CallOption) error {
+		return status.Error(codes.Unavailable, "the last attempt to connect has failed")
+	}
+	_ = check.call(context.Background(), "", nil, nil, peer, failAtOnce)
+	if !check.links[peer.Target()].failingSince.IsZero() {
+		t.Error("the connection counts as failing")
 	}
 }
