@@ -235,7 +235,7 @@ MOVED: Final = {
     "matchengine.tools.replay.table_times": "matchengine.readers.table_times",
     "matchengine.tools.replay.workload": "matchengine.readers.recordings.workload",
     "matchengine.transport": "matchengine.replication.transport",
-    "matchengine.transport.outbound_snapshot": "matchengine.replication.transport.network",
+    "matchengine.transport.outbound_snapshot": "matchengine.replication.transport.outbound",
     "matchengine.transport.reachability": "matchengine.replication.transport.pending",
     "matchengine.typed_records": "matchengine.venue.typed_records",
     "matchengine.up.advances": "matchengine.embedded.advances",

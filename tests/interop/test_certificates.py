@@ -103,7 +103,7 @@ async def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_p
 
     async def main():
         tls = TlsDirectory(ours / "b")
-        async with peer_channel(go, 1, tls, "a") as leader, service_channel(python, tls) as follower:
+        async with peer_channel(go, tls, "a") as leader, service_channel(python, tls) as follower:
             await asked(lambda: ExampleStub(leader).AddWord(AddWordRequest(word="certificates"), timeout=5))
             future = await RaftAdminStub(leader).AddVoter(admin.AddVoterRequest(id="b", address=python))
             assert (await RaftAdminStub(leader).Await(future)).error == ""

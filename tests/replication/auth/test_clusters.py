@@ -95,13 +95,13 @@ async def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificat
     own = TlsDirectory(certificates / "ours" / "b")
     async with cluster.make("a"):
         address = cluster.members["a"]
-        code, text = await asked(peer_channel(address, 1, own, "a"), "c")
+        code, text = await asked(peer_channel(address, own, "a"), "c")
         assert (code, text) == (
             grpc.StatusCode.UNKNOWN,
             "rpc_header.id: 'c' is not 'b', for whom the certificate is",
         )
-        assert (await asked(peer_channel(address, 1, own, "a"), "b"))[0] is grpc.StatusCode.OK
-        code, text = await asked(peer_channel(address, 1, own, "c"), "b")
+        assert (await asked(peer_channel(address, own, "a"), "b"))[0] is grpc.StatusCode.OK
+        code, text = await asked(peer_channel(address, own, "c"), "b")
         assert code is grpc.StatusCode.UNAVAILABLE
         assert "Hostname Verification Check failed" in text
 
@@ -109,7 +109,7 @@ async def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificat
 async def test_each_message_of_a_pipeline_has_the_id_of_the_certificate(certificates, tmp_path):
     cluster = Cluster(tmp_path, IDS, certificates / "ours")
     async with cluster.make("a"):
-        channel = peer_channel(cluster.members["a"], 1, TlsDirectory(certificates / "ours" / "b"), "a")
+        channel = peer_channel(cluster.members["a"], TlsDirectory(certificates / "ours" / "b"), "a")
         async with channel:
             stream = RaftTransportStub(channel).AppendEntriesPipeline()
             for sender in ("b", "c"):

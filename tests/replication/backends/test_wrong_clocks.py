@@ -6,7 +6,6 @@ import asyncio
 import re
 import time
 from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 from backend_nodes import leads
@@ -140,19 +139,3 @@ async def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_ac
         monkeypatch.setattr(clock_watch, "time", both_clocks_later(seconds * 10**9))
         await a.group.clock._compare(is_urgent=False)
         assert bool(a.group.now_ns()) is is_confirmed
-
-
-@pytest.mark.ci
-async def test_comparisons_share_a_channel_until_a_call_on_it_fails(nodes, monkeypatch):
-    monkeypatch.setattr(clock_watch, "_FIRST_S", 3600)
-    monkeypatch.setattr(clock_watch, "_INTERVAL_S", 3600)
-    a, b = await cluster(nodes, "ab")
-    await a.group.clock._compare(is_urgent=False)
-    opened = Mock(wraps=clock_watch.peer_channel)
-    monkeypatch.setattr(clock_watch, "peer_channel", opened)
-    await a.group.clock._compare(is_urgent=False)
-    assert not opened.called
-    await b.stop()
-    for _ in range(2):
-        await a.group.clock._compare(is_urgent=False)
-    assert opened.called

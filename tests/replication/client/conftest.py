@@ -183,7 +183,7 @@ def memory_cluster(monkeypatch):
     async def make(size, kind=MemoryCluster, **options):
         cluster = kind(**options)
         monkeypatch.setattr(
-            group, "make_backend", lambda config, _, told, _tls: MemoryBackend(cluster.log, config, told)
+            group, "make_backend", lambda config, _, told, _links: MemoryBackend(cluster.log, config, told)
         )
         try:
             await cluster.start(size)

@@ -10,7 +10,7 @@ import pytest
 from async_waiting import until
 from matchengine.client import Client
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client import channel_pool, command_queue, failover
+from matchengine.replication.client import channel_pool, failover
 from matchengine.replication.transport import connection_check
 from matchengine.replication.transport import renewed_channel
 from matchengine.testing import Venue
@@ -98,7 +98,7 @@ async def test_a_session_continues_on_a_new_connection_and_closes_the_dead_one(
     memory_cluster, behind_proxy, monkeypatch
 ):
     monkeypatch.setattr(failover, "ATTEMPT_S", 0.1)
-    monkeypatch.setattr(command_queue, "TIMEOUT_S", 0.5)
+    monkeypatch.setattr(failover, "TIMEOUT_S", 0.5)
     async with (
         memory_cluster(1) as cluster,
         behind_proxy(cluster.nodes[0].address) as (proxy, address),

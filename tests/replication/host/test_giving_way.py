@@ -8,6 +8,7 @@ import pytest
 from matchengine import NodeConfig
 from matchengine.replication.backends.native.native_backend import NativeBackend
 from matchengine.replication.raft.types import Role
+from matchengine.replication.transport.peer_links import PeerLinks
 
 
 class Loop:
@@ -29,7 +30,7 @@ class Loop:
 
 
 def engine_of(role=Role.FOLLOWER, *, backlog=0, steps=3, only_steps=True, step_s=0.002):
-    engine = NativeBackend(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None)
+    engine = NativeBackend(NodeConfig("a", "127.0.0.1:7001", "nowhere"), None, None, PeerLinks())
     engine._loop = Loop(step_s)
     log = SimpleNamespace(commit=100 + backlog, last_index=100 + backlog)
     engine.replica = SimpleNamespace(

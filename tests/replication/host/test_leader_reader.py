@@ -48,7 +48,7 @@ async def serving(add, servicer):
     add(servicer, server)
     port = server.add_insecure_port("127.0.0.1:0")
     await server.start()
-    reader = LeaderReader(5.0)
+    reader = LeaderReader(5.0, grpc.aio.insecure_channel)
     yield reader.read_index(f"127.0.0.1:{port}")
     await reader.close()
     await server.stop(None)

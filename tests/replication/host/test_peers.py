@@ -37,7 +37,7 @@ async def test_a_read_that_waits_for_a_former_leader_fails_and_the_next_one_work
     old, new = Leader(1), Leader(2)
     for leader in (old, new):
         await leader.server.start()
-    reader = LeaderReader(30)
+    reader = LeaderReader(30, grpc.aio.insecure_channel)
     waiting = asyncio.ensure_future(reader.read_index(old.address))
     await old.asked.wait()
     new.gate.set()
@@ -53,7 +53,7 @@ async def test_a_read_that_waits_for_a_former_leader_fails_and_the_next_one_work
 async def test_a_read_waits_for_a_slow_leader_only_while_that_node_leads(successor):
     leader = Leader(1)
     await leader.server.start()
-    reader = LeaderReader(3600)
+    reader = LeaderReader(3600, grpc.aio.insecure_channel)
     waiting = asyncio.ensure_future(reader.read_index(leader.address))
     await leader.asked.wait()
     reader.follow(leader.address)
@@ -77,7 +77,7 @@ async def test_a_read_waits_for_a_slow_leader_only_while_that_node_leads(success
 async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
     leader = Leader(1)
     await leader.server.start()
-    reader = LeaderReader(30)
+    reader = LeaderReader(30, grpc.aio.insecure_channel)
     leader.gate.set()
     assert await asyncio.gather(*(reader.read_index(leader.address) for _ in range(700))) == [1] * 700
     assert leader.questions == 1
@@ -93,7 +93,7 @@ async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
 async def test_a_reader_that_is_cancelled_is_cancelled():
     leader = Leader(1)
     await leader.server.start()
-    reader = LeaderReader(30)
+    reader = LeaderReader(30, grpc.aio.insecure_channel)
     waiting = asyncio.ensure_future(reader.read_index(leader.address))
     await leader.asked.wait()
     waiting.cancel()

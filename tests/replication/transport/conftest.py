@@ -12,6 +12,7 @@ import pytest
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.raft.types import Server
 from matchengine.replication.transport.network import GrpcNetwork
+from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.replication.transport.server import RaftTransportService, add_transport
 from matchengine.testing.memory_stores import MemorySnapshots
 
@@ -46,7 +47,8 @@ class World:
         self.loop = asyncio.get_running_loop()
         self.snapshots = MemorySnapshots()
         self.outgoing: dict[int, tuple[int, list[bytes]]] = {}
-        self.network = GrpcNetwork("n1", "127.0.0.1:1", timing, self.open_snapshot, self.loop)
+        self.links = PeerLinks()
+        self.network = GrpcNetwork("n1", "127.0.0.1:1", timing, self.open_snapshot, self.loop, self.links)
         self.servers: list[grpc.aio.Server] = []
 
     def open_snapshot(self, meta):
@@ -58,6 +60,7 @@ class World:
 
     async def __aexit__(self, *exc) -> None:
         await self.network.close()
+        await self.links.close()
         for server in self.servers:
             await server.stop(0)
 

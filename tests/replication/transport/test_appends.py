@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import asyncio
 
+import grpc
+
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse
+from matchengine.replication.raft.types import Entry
 from matchengine.replication.transport.appends import Appender
 from matchengine.replication.transport.pending import Pending, Reachability
 from matchengine.replication.transport.wire import make_header
+from matchengine.util.link_timeout import transfer_s
 
+MIB = 1024 * 1024
 DEADLINE_S = 10
 
 
@@ -54,15 +59,16 @@ class Peer:
 
     def cancel(self):
         self.cancelled = True
+        self.answers.put_nowait(grpc.aio.EOF)
 
 
 class Result:
     """Sends a request; ``done`` has the time of its answer."""
 
-    def __init__(self, appender, clock):
+    def __init__(self, appender, clock, size_bytes=0):
         self.done = asyncio.get_running_loop().create_future()
         self._clock = clock
-        appender.send(Pending(AppendEntries(1), self, clock.now))
+        appender.send(Pending(AppendEntries(1, entries=(Entry(1, 1, data=bytes(size_bytes)),)), self, clock.now))
 
     def answered(self, _response):
         self.done.set_result(self._clock.now)
@@ -108,3 +114,31 @@ async def test_a_stream_ends_when_answers_stop_not_when_many_requests_take_long(
     assert peer.cancelled
     await appender.close()
     assert await results[3].done == "unanswered"
+
+
+async def test_a_large_request_has_the_time_for_its_bytes_and_the_small_one_after_it_has_not():
+    clock, peer = Clock(), Peer()
+    appender = await streaming(peer, clock)
+    large, _ = Result(appender, clock, 3 * MIB), Result(appender, clock)
+    for _ in range(2):
+        await peer.requests.get()
+    assert transfer_s(3 * MIB) > 4 * DEADLINE_S
+    clock.turn(2.5 * DEADLINE_S)
+    peer.answers.put_nowait(AppendEntriesResponse(1, 0, True))
+    assert await large.done == 2.5 * DEADLINE_S
+    clock.turn(3.4 * DEADLINE_S)
+    assert not peer.cancelled
+    clock.turn(3.5 * DEADLINE_S)
+    assert peer.cancelled
+    await appender.close()
+
+
+async def test_a_request_that_has_timed_out_gets_twice_as_long():
+    clock, peer = Clock(), Peer()
+    appender = await streaming(peer, clock)
+    lost = Result(appender, clock)
+    await peer.requests.get()
+    clock.turn(DEADLINE_S)
+    assert await lost.done == "unanswered"
+    assert appender._timeout.limit_s() == 2 * DEADLINE_S
+    await appender.close()

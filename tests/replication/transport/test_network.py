@@ -12,6 +12,7 @@ import grpc
 import msgspec
 import pytest
 
+from async_waiting import until
 from matchengine.replication.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
@@ -26,7 +27,7 @@ from matchengine.replication.raft.messages import (
 )
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.raft.types import Configuration, Entry, Server, SnapshotMeta
-from matchengine.replication.transport import network, wire
+from matchengine.replication.transport import grpc_endpoints, network, outbound, wire
 from matchengine.replication.transport.appends import MAX_WAITING
 from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import (
@@ -324,7 +325,7 @@ def limits_of_connections_to(port):
     return found
 
 
-@pytest.mark.parametrize("connect", [service_channel, lambda address: peer_channel(address, 1)])
+@pytest.mark.parametrize("connect", [service_channel, peer_channel])
 async def test_a_connection_that_was_cut_off_is_replaced(w, connect):
     """By itself the system sends again after a pause as long as the outage, up to two minutes."""
     address = (await w.serve(accept)).address
@@ -476,7 +477,8 @@ async def test_a_name_is_looked_up_again_when_the_wrong_server_answers(w, monkey
     else:
         wrong = await w.serve(accept if stranger == "another member" else refuse_as_itself, server_id="n3")
     names = {"n2.test:1": wrong.address}
-    monkeypatch.setattr(network, "peer_channel", lambda name, *more: peer_channel(names[name], *more))
+    connect = grpc_endpoints._new_channel
+    monkeypatch.setattr(grpc_endpoints, "_new_channel", lambda name, *more: connect(names[name], *more))
     monkeypatch.setattr("matchengine.replication.transport.pending._REFUSING_S", 0.02, raising=False)
     peer = Server("n2", "n2.test:1")
     assert await w.send(peer, request_) == "unanswered"
@@ -486,16 +488,55 @@ async def test_a_name_is_looked_up_again_when_the_wrong_server_answers(w, monkey
             await asyncio.sleep(0.01)
 
 
-async def test_a_peer_that_is_down_and_no_longer_called_gets_no_further_connections(world, monkeypatch):
-    """As a member that was removed.  The channels to a peer that answers stay open, for the next election."""
-    brief = msgspec.structs.replace(network._deadlines(FAST), vote=60, append=0.05)
-    monkeypatch.setattr(network, "_deadlines", lambda _: brief)
+async def test_idle_streams_end_and_their_connections_stay(world, monkeypatch):
+    """A former leader's stream would otherwise stay on a connection that the link has left."""
+    monkeypatch.setattr(network, "_IDLE_S", 0.01)
+    connections = Connections()
     async with world() as w:
-        running, removed = await w.serve(accept), await w.serve(accept, server_id="n3")
-        await w.servers[1].stop(0)
-        assert await w.send(running, RequestVote(1, 1, 1)) != "unanswered"
-        assert await w.send(removed, RequestVote(1, 1, 1)) == "unanswered"
-        async with asyncio.timeout(20):
-            while "n3" in w.network._peers:  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
-        assert "n2" in w.network._peers
+        peer = await w.serve_with(lambda server: add_RaftTransportServicer_to_server(connections, server))
+        for index in (1, 2):
+            assert (await w.send(peer, append(index))).success
+            await until(lambda: not w.network._peers)
+    assert len(connections.of_entries) == 1
+
+
+async def test_only_links_that_nobody_asks_for_are_closed(w):
+    member, removed = await w.serve(accept), await w.serve(accept, server_id="n3")
+    kept, closed = w.links.to(member), w.links.to(removed)
+    assert await w.send(removed, append(1)) != "unanswered"
+    for _ in range(2):
+        w.links.close_unused()
+        assert w.links.to(member) is kept
+    await until(lambda: closed.bulk._is_closed)
+    assert await w.send(removed, append(2)) != "unanswered"
+
+
+@pytest.mark.parametrize("request_", [RequestVote(1, 1, 1), TimeoutNow(), append(1)])
+async def test_a_call_that_has_timed_out_twice_gets_four_times_as_long(world, monkeypatch, request_):
+    limits_s = []
+
+    class Slow(RaftTransportServicer):
+        async def RequestVote(self, _request, context):
+            limits_s.append(context.time_remaining())
+            await context.abort(grpc.StatusCode.DEADLINE_EXCEEDED, "")
+
+        TimeoutNow = AppendEntries = RequestVote
+
+    monkeypatch.setattr(network, "latest_answer_s", lambda _: 100)
+    async with world() as w:
+        peer = await w.serve_with(lambda server: add_RaftTransportServicer_to_server(Slow(), server))
+        for _ in range(3):
+            assert await w.send(peer, request_) == "unanswered"
+    assert [round(limit_s, -2) for limit_s in limits_s] == [100, 200, 400]
+
+
+async def test_a_snapshot_that_is_restored_too_slowly_succeeds_at_a_later_attempt(world, monkeypatch):
+    monkeypatch.setattr(outbound, "_ANSWER_S", 0.02)
+    monkeypatch.setattr(outbound, "WINDOW_BYTES", 0)
+    script = Script()
+    async with world() as w:
+        w.outgoing[7] = (1, [b"x"])
+        peer = await w.serve(script)
+        for _ in range(2):
+            assert await w.send(peer, offer(1)) == "unanswered"
+        assert w.network._peers["n2"]._snapshots._answer_timeout.limit_s() == 4 * 0.02

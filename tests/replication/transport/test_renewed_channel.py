@@ -36,8 +36,8 @@ async def test_a_stub_reaches_the_host_that_the_name_has_now():
 
 @pytest.mark.parametrize(("address", "is_name"), [("localhost:1", True), ("127.0.0.1:1", False), ("[::1]:1", False)])
 async def test_only_names_are_looked_up_again(address, is_name):
-    async with peer_channel(address, 1) as peer, service_channel(address) as channel:
-        assert isinstance(peer, RenewedChannel) is is_name
+    async with peer_channel(address) as peer, service_channel(address) as channel:
+        assert peer.has_name is is_name
         assert channel.has_name is is_name
 
 

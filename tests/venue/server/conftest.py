@@ -213,7 +213,7 @@ class ServedNode(RaftNode):
 
 @pytest.fixture(autouse=True)
 def backend_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(group, "make_backend", lambda config, _machine, node, _tls: ServedBackend(config, node))
+    monkeypatch.setattr(group, "make_backend", lambda config, _machine, node, _links: ServedBackend(config, node))
 
 
 @pytest.fixture

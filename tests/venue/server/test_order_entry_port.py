@@ -309,10 +309,10 @@ def ports(monkeypatch):
     ports = {"10.0.0.2:50051": "10.0.0.2:7001"}
     ports["asked"] = asked = []
 
-    async def ask(address, _timeout_s, _tls):
-        asked.append(address)
+    async def ask(_links, server, _timeout_s):
+        asked.append(server.address)
         await asyncio.sleep(0)
-        return ports.get(address, "")
+        return ports.get(server.address, "")
 
     monkeypatch.setattr(leader_port, "ask_order_entry", ask)
     return ports

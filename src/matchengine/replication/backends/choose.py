@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import ExitStack
 from pathlib import Path
 
-from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.hashicorp.hashicorp_backend import HashicorpBackend
 from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
 from matchengine.replication.backends.hashicorp.raft_process import check_port
@@ -16,16 +15,15 @@ from matchengine.replication.contracts.backend import Backend, BackendName, List
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.storage.data_dir import is_used
 from matchengine.replication.storage.storage import open_storage
+from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.util.bind_errors import reserve
 
 
-def make_backend(
-    config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
-) -> Backend:
-    """The backend named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
+def make_backend(config: NodeConfig, machine: StateMachine, listener: Listener, links: PeerLinks) -> Backend:
+    """The backend named in ``config``, not yet open; ``links`` has the certificate that peers will see."""
     if config.engine == BackendName.HASHICORP:
-        return HashicorpBackend(config, machine, listener, tls)
-    return NativeBackend(config, machine, listener, tls)
+        return HashicorpBackend(config, machine, listener, links.tls)
+    return NativeBackend(config, machine, listener, links)
 
 
 def open_files(config: NodeConfig) -> NodeFiles:

@@ -10,11 +10,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping
-from typing import Final
 
 import grpc
 
 from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.raft import bootstrap
@@ -25,9 +25,6 @@ from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 logger = logging.getLogger(__name__)
-
-#: How long one founder may take to answer.
-_ASK_S: Final = 1.0
 
 
 def founding_state(founders: Mapping[str, str]) -> Restored:
@@ -69,7 +66,8 @@ async def find_running(addresses: Iterable[str], tls: TlsDirectory | None = None
 async def _runs(address: str, tls: TlsDirectory | None) -> bool:
     async with service_channel(address, tls) as channel:
         try:
-            status = await ClusterStub(channel).Status(StatusRequest(), timeout=_ASK_S)
+            # A silent founder counts as new, so a distant one must have the time for its handshakes.
+            status = await ClusterStub(channel).Status(StatusRequest(), timeout=HANDSHAKE_S)
         except grpc.aio.AioRpcError:
             return False
     return bool(status.last_index > 1)

@@ -12,15 +12,14 @@ import contextlib
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, TypeAlias
 
 import grpc
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
-from matchengine.replication.auth.directory import Credentials, current
 from matchengine.replication.contracts.backend import Done, Failure
-from matchengine.replication.host.peer_calls import LocalMember
+from matchengine.replication.host.peer_calls import LocalMember, is_from
 from matchengine.replication.raft.types import Server, ServerId
 from matchengine.replication.replica.clock_comparison import (
     ClockReading,
@@ -30,7 +29,6 @@ from matchengine.replication.replica.clock_comparison import (
     offset_text,
 )
 from matchengine.replication.sessions import SessionMachine
-from matchengine.replication.transport.grpc_endpoints import peer_channel
 from matchengine.v1.cluster_pb2 import Checksum, ReadClockRequest
 from matchengine.v1.cluster_pb2_grpc import PeerStub
 
@@ -38,7 +36,7 @@ logger = logging.getLogger(__name__)
 
 #: The pause between two comparisons; that of a node without one; that of a leader whose proposals wait.
 _INTERVAL_S, _FIRST_S, _RETRY_S = 5.0, 1.0, 0.1
-#: Time limit for a voter to tell its time, with a new connection.
+#: Time limit for a voter to tell its time.
 _ASK_S: Final = 3.0
 #: A node that has not asked for so long was paused, or its steady clock has jumped with the other one.
 _VALID_NS: Final = 15_000_000_000
@@ -63,8 +61,6 @@ class ClockWatch:
         #: Set when this node may be a leader whose clock is not confirmed.
         self._doubt = asyncio.Event()
         self._was_wrong = False
-        #: Channels whose last call was answered.  A call takes its channel out, so that none is closed under it.
-        self._idle: dict[tuple[Server, Credentials | None], grpc.aio.Channel] = {}
 
     def read_ns(self) -> int:
         """The machine's wall clock, right or wrong."""
@@ -157,7 +153,6 @@ class ClockWatch:
         answers: dict[ServerId, ClockReading | None] = {}
         checksums: _Told = {}
         others = [server for server in configuration.servers if server.id in voters and server.id != own_id]
-        await self.close(keep=[(server, current(self._node.tls)) for server in others])
         asking = [asyncio.create_task(self._ask(server, answers, checksums, is_urgent)) for server in others]
         try:
             for answered in asyncio.as_completed(asking):
@@ -179,8 +174,7 @@ class ClockWatch:
     async def _ask(
         self, server: Server, answers: dict[ServerId, ClockReading | None], checksums: _Told, is_urgent: bool
     ) -> None:
-        key = (server, current(self._node.tls))
-        channel = self._idle.pop(key, None) or peer_channel(server.address, _ASK_S, self._node.tls, server.id)
+        channel = self._node.links.to(server).urgent
         asked_ns = time.monotonic_ns()
         try:
             told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
@@ -192,18 +186,9 @@ class ClockWatch:
                 answers[server.id] = None
         else:
             # Another node may have taken its former IP address.
-            if told.id in ("", server.id) and len({told.cluster_id, self._node.cluster_id} - {""}) < 2:
+            if is_from(told, server, self._node.cluster_id):
                 answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
-                self._idle.setdefault(key, channel)
                 checksums[server.id] = told.checksums
-        finally:
-            if self._idle.get(key) is not channel:
-                await channel.close()  # after a failure it would back off, while a new one connects at once
-
-    async def close(self, keep: Container[object] = ()) -> None:
-        """Close the idle channels, except those whose key is in ``keep``."""
-        for channel in [self._idle.pop(key) for key in list(self._idle) if key not in keep]:
-            await channel.close()
 
     def _judge(
         self, voters: tuple[ServerId, ...], answers: Mapping[ServerId, ClockReading | None]

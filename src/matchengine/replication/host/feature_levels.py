@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_name
+from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
@@ -19,6 +20,7 @@ from matchengine.replication.host.peer_calls import LocalMember, ask_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index, Server
 from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
+from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.util.shielding import shield
 
 logger = logging.getLogger(__name__)
@@ -164,7 +166,7 @@ class FeatureLevels:
     async def _ask_member(self, server: Server) -> MemberLevels:
         if server.id == self._node.config.id:
             return MemberLevels(server.id, server.address, self.newest)
-        answer = await ask_levels(server.address, ASK_S, self._node.tls)
+        answer = await ask_levels(self._node.links.to(server).urgent, ASK_S)
         if answer is None:
             return MemberLevels(server.id, server.address, None, "did not answer")
         if answer.id not in ("", server.id):
@@ -198,7 +200,9 @@ class FeatureLevels:
             return
         if change.server_id == self._node.config.id:
             return
-        answer = await ask_levels(change.address, ASK_S, self._node.tls)
+        # A silent node is added unchecked, so a distant one must have the time for its handshakes.
+        async with service_channel(change.address, self._node.tls) as channel:
+            answer = await ask_levels(channel, HANDSHAKE_S)
         if answer is None:
             return
         if answer.cluster_id not in ("", self.cluster_id):

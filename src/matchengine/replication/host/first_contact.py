@@ -23,7 +23,7 @@ from matchengine.replication.raft.types import Server, ServerId
 
 logger = logging.getLogger(__name__)
 
-#: Time limit for a member to announce its classes, with a new connection.
+#: Time limit for a member to announce its classes.
 _ASK_S: Final = 3.0
 _RETRY_S: Final = 0.2
 _REMEDY: Final = (
@@ -162,7 +162,7 @@ class FirstContact:
 
     async def _ask(self, server: Server, contacts: dict[ServerId, Contact]) -> None:
         node = self._node
-        answer = await ask_levels(server.address, _ASK_S, node.tls)
+        answer = await ask_levels(node.links.to(server).urgent, _ASK_S)
         if answer is None:
             return
         is_of_other_cluster = len({answer.cluster_id, node.cluster_id} - {""}) > 1

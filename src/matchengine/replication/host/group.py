@@ -9,9 +9,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from functools import partial
 from typing import Any, TypeVar
+
+import grpc
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
 from matchengine.replication.admission.backlog import Backlog
@@ -27,6 +29,7 @@ from matchengine.replication.host.diverged_mark import require_unmarked
 from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.first_contact import FirstContact
 from matchengine.replication.host.leadership_callbacks import LeadershipCallbacks
+from matchengine.replication.host.link_probes import LinkProbes
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, ask_snapshot_turn, settler, soon
 from matchengine.replication.host.replica_check import ReplicaCheck
@@ -38,8 +41,9 @@ from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.raft.pace import latest_answer_s
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
-from matchengine.replication.raft.types import Index, Role, ServerId, Term
+from matchengine.replication.raft.types import Index, Role, Server, ServerId, Term
 from matchengine.replication.sessions import SessionCommand, SessionMachine
+from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.util.shielding import shield
 
 logger = logging.getLogger(__name__)
@@ -61,6 +65,8 @@ class Group:
         read_floor: Callable[[], Index] | None = None,
     ) -> None:
         self.config, self.machine, self.tls = config, machine, tls
+        self.links = PeerLinks(tls)
+        self.probes = LinkProbes(self)
         measurements = Measurements()
         self.measurements = measurements if config.metrics else None
         if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
@@ -74,9 +80,9 @@ class Group:
         self.clock = GivenClock(self, compare, clock) if clock else ClockWatch(self, compare)
         self.first_contact = FirstContact(self, self._stop)
         self.snapshot_turns = SnapshotTurns(
-            self, partial(expected_pause_s, self.machine, measurements), partial(ask_snapshot_turn, tls=tls)
+            self, partial(expected_pause_s, self.machine, measurements), partial(ask_snapshot_turn, self.links)
         )
-        self.backend = make_backend(config, machine, self, tls)
+        self.backend = make_backend(config, machine, self, self.links)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         self.backlog = Backlog()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
@@ -84,7 +90,7 @@ class Group:
             self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked, backlog=self.backlog
         )
         self._proposals = GroupedProposals(self._propose, soon, self.backlog)
-        self._reader = LeaderReader(latest_answer_s(config.timing), tls)
+        self._reader = LeaderReader(latest_answer_s(config.timing), self._channel_to_leader)
         self._on_stop = on_stop
         #: One copy of the state at a time, because each is as large as the state.
         self._copying = asyncio.Lock()
@@ -116,6 +122,7 @@ class Group:
             yield self.snapshot_turns.keep_taking()
         if not self.first_contact.is_confirmed:
             yield self.first_contact.compare()
+        yield self.probes.keep_probing()
         yield self.clock.keep_comparing()
         yield self.clock.settle_doubts()
 
@@ -136,10 +143,12 @@ class Group:
         self.callbacks.close()
         try:
             await self._reader.close()
-            await self.clock.close()
             await self.first_contact.close()
         finally:
-            await self.backend.close()
+            try:
+                await self.backend.close()
+            finally:
+                await self.links.close()
 
     # --- the backend's listener ------------------------------------------------------------
 
@@ -288,6 +297,11 @@ class Group:
         """Request a read index from the leader at this address, and return it."""
         return await self._reader.read_index(leader_address)
 
+    def _channel_to_leader(self, address: str) -> grpc.aio.Channel:
+        if address != self.leader_address:
+            raise NotLeaderError
+        return self.links.to(Server(self.leader_id, address)).urgent
+
     async def reach(self, index: Index) -> None:
         """Wait until this node has applied ``index`` and its read floor."""
         await self._copied.wait()
@@ -346,6 +360,11 @@ class Group:
     def cluster_id(self) -> str:
         """The identity of the node's cluster; ``""`` below library level 4, and before the node has joined it."""
         return self.feature_levels.cluster_id or (self.backend.cluster_id if self.has_opened else "")
+
+    @property
+    def round_trips_s(self) -> Mapping[ServerId, float]:
+        """The recent round trip from this node to each other member that answers."""
+        return self.probes.round_trips_s
 
     @property
     def term(self) -> Term:

@@ -62,7 +62,7 @@ def _voters(configuration: Configuration) -> list[Server]:
 
 async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]) -> None:
     """Take ``server`` out of ``absent`` when it answers on such a connection as Raft would make."""
-    async with peer_channel(server.address, WAIT_S, node.tls, server.id) as channel:
+    async with peer_channel(server.address, node.tls, server.id) as channel:
         while True:
             try:
                 status = await ClusterStub(channel).Status(StatusRequest())

@@ -7,28 +7,37 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Coroutine
-from typing import Any, Protocol, TypeVar
+from collections.abc import Callable, Mapping
+from typing import Final, Protocol, TypeVar
 
 import grpc
 import msgspec
 
 from matchengine.errors import NotLeaderError
-from matchengine.replication.auth.directory import TlsDirectory, current
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.ingress.linearizable_read import SharedReads
-from matchengine.replication.raft.types import Index, Server
-from matchengine.replication.transport.grpc_endpoints import peer_channel, service_channel
-from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
-from matchengine.v1.cluster_pb2 import ReadIndexRequest, SnapshotTurnRequest, SnapshotTurnResponse, StatusRequest
+from matchengine.replication.raft.types import Index, Server, ServerId
+from matchengine.replication.transport.peer_links import PeerLinks
+from matchengine.replication.transport.pending import BROKEN, is_timeout, raise_if_cancelled
+from matchengine.util.link_timeout import LinkTimeout
+from matchengine.v1.cluster_pb2 import (
+    ReadClockResponse,
+    ReadIndexRequest,
+    SnapshotTurnRequest,
+    SnapshotTurnResponse,
+    StatusRequest,
+)
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 T = TypeVar("T")
+
+_LOST_LEADER: Final = "its leader at {} is out of reach, or has ceased to lead"
 
 
 class LocalMember(Protocol):
@@ -37,6 +46,12 @@ class LocalMember(Protocol):
     config: NodeConfig
     machine: StateMachine
     tls: TlsDirectory | None
+    links: PeerLinks
+
+    @property
+    def round_trips_s(self) -> Mapping[ServerId, float]:
+        """The recent round trip to each other member that answers."""
+        ...
 
     @property
     def is_leader(self) -> bool:
@@ -98,23 +113,26 @@ def soon(action: Callable[[], None]) -> None:
     asyncio.get_running_loop().call_soon(action)
 
 
-class LeaderReader:
-    """Asks the leader for read indexes, over one channel; reads that come together share a question.
+def is_from(told: ReadClockResponse, server: Server, cluster_id: str) -> bool:
+    """Whether a response is from ``server`` of this cluster.  Older versions name neither."""
+    is_of_other_cluster = len({told.cluster_id, cluster_id} - {""}) > 1
+    return told.id in ("", server.id) and not is_of_other_cluster
 
-    ``timeout_s`` has to allow for a busy leader.  Otherwise followers repeat their questions faster than it takes new
+
+class LeaderReader:
+    """Asks the leader for read indexes, on ``channel_to(address)``; reads that come together share a question.
+
+    ``silence_s`` has to allow for a busy leader.  Otherwise followers repeat their questions faster than it takes new
     calls, and it answers only calls that were given up.  A leader that is gone is left sooner, by :meth:`follow`.
     """
 
-    def __init__(self, timeout_s: float, tls: TlsDirectory | None = None) -> None:
-        self._timeout_s = timeout_s
-        self._tls = tls
-        self._credentials = current(tls)
-        self._address = ""
-        self._channel: grpc.aio.Channel | None = None
+    def __init__(self, silence_s: float, channel_to: Callable[[str], grpc.aio.Channel]) -> None:
+        self._timeout = LinkTimeout(silence_s)
+        self._channel_to = channel_to
         self._is_closed = False
-        self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)), soon)
-        #: Questions in flight, and channels that are closing.
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._reads = SharedReads(self._start, soon)
+        #: The questions in flight, each with the address of its leader.
+        self._questions: dict[asyncio.Task[int | Failure], str] = {}
 
     async def read_index(self, address: str) -> int:
         """The leader's read index; NotLeaderError if it does not answer or no longer leads."""
@@ -125,80 +143,73 @@ class LeaderReader:
     def follow(self, address: str) -> None:
         """This node has learned of a leader, or lost it (``""``).  Questions to any other node fail."""
         self._reads.follow(address)
-        if address != self._address:
-            self._retire()
+        for question, asked in self._questions.items():
+            if asked != address:
+                question.cancel()
 
-    async def _answer(self, address: str, done: Settle[int]) -> None:
-        result: int | Failure = Failure(NotLeaderError())
+    def _start(self, address: str, done: Settle[int]) -> None:
+        self.follow(address)
+        question = asyncio.create_task(self._answer(address))
+        self._questions[question] = address
+
+        def ended(_: object) -> None:
+            del self._questions[question]
+            result: int | Failure = Failure(NotLeaderError(why=_LOST_LEADER.format(address)))
+            try:
+                if not question.cancelled():
+                    result = question.result()
+            finally:
+                done(result)  # in any case, or all later reads would wait for it
+
+        # Not in the task itself, because a task that is cancelled before its start never runs.
+        question.add_done_callback(ended)
+
+    async def _answer(self, address: str) -> int | Failure:
+        if self._is_closed:
+            return Failure(NotLeaderError())
+        loop = asyncio.get_running_loop()
+        asked_s = loop.time()
+        timeout_s = self._timeout.limit_s()
         try:
-            if not self._is_closed:
-                result = await self._ask(self._channel_to(address))
+            index = await self._ask(self._channel_to(address), timeout_s)
         except (*BROKEN, NotLeaderError) as error:
             raise_if_cancelled()
-            result = Failure(NotLeaderError(why=self._why_unconfirmed(address, error)))
-            if address == self._address:
-                # Another member may have the leader's former IP address.  A new channel looks the name up again.
-                self._retire(self._timeout_s)
-        finally:
-            done(result)  # in any case, or all later reads would wait for it
+            if not is_timeout(error):
+                return Failure(NotLeaderError(why=_LOST_LEADER.format(address)))
+            self._timeout.expired()
+            why = f"its leader at {address} is slow or silent, and has not confirmed the read in {timeout_s:g} s"
+            return Failure(NotLeaderError(why=why))
+        self._timeout.answered(loop.time() - asked_s)
+        return index
 
-    def _why_unconfirmed(self, address: str, error: BaseException) -> str:
-        is_slow = isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
-        if is_slow:
-            return f"its leader at {address} is slow or silent, and has not confirmed the read in {self._timeout_s:g} s"
-        return f"its leader at {address} is out of reach, or has ceased to lead"
-
-    async def _ask(self, channel: grpc.aio.Channel) -> int:
+    async def _ask(self, channel: grpc.aio.Channel, timeout_s: float) -> int:
         try:
-            response = await PeerStub(channel).ReadIndex(ReadIndexRequest(), timeout=self._timeout_s)
+            response = await PeerStub(channel).ReadIndex(ReadIndexRequest(), timeout=timeout_s)
         except grpc.aio.AioRpcError as error:
             if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
                 raise
-            return await self._barrier(RaftAdminStub(channel))
+            return await self._barrier(RaftAdminStub(channel), timeout_s)
         return int(response.index)
 
-    async def _barrier(self, stub: RaftAdminStub) -> int:
+    async def _barrier(self, stub: RaftAdminStub, timeout_s: float) -> int:
         """The index of a barrier, which follows all committed entries and so serves as a read index."""
-        operation = await stub.Barrier(raft_admin_pb2.BarrierRequest(), timeout=self._timeout_s)
+        operation = await stub.Barrier(raft_admin_pb2.BarrierRequest(), timeout=timeout_s)
         try:
-            outcome = await stub.Await(operation, timeout=self._timeout_s)
+            outcome = await stub.Await(operation, timeout=timeout_s)
         finally:
             # Otherwise the server keeps the operation.  If it has gone meanwhile, the outcome counts all the same.
             with contextlib.suppress(grpc.aio.AioRpcError):
-                await stub.Forget(operation, timeout=self._timeout_s)
+                await stub.Forget(operation, timeout=timeout_s)
         if outcome.error:
             raise NotLeaderError
         return int(outcome.index)
 
     async def close(self) -> None:
-        """Close the channel; calls on it end with NotLeaderError."""
+        """End the questions in flight with NotLeaderError."""
         self._is_closed = True
-        self._retire()
-        while self._tasks:
-            await asyncio.wait(self._tasks)
-
-    def _channel_to(self, address: str) -> grpc.aio.Channel:
-        credentials = current(self._tls)
-        if self._channel is None or address != self._address or credentials is not self._credentials:
-            # After a change of certificates, the same leader still answers what was asked.
-            self._retire(self._timeout_s if address == self._address else None)
-            self._address, self._credentials = address, credentials
-            self._channel = service_channel(address, self._tls)
-        return self._channel
-
-    def _retire(self, grace_s: float | None = None) -> None:
-        """Close the channel in the background, so that no reader gets a channel that is closing.
-
-        Its calls have ``grace_s`` to end.
-        """
-        if self._channel is not None:
-            self._start(self._channel.close(grace_s))
-            self._channel = None
-
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self.follow("")
+        while self._questions:
+            await asyncio.wait(self._questions)
 
 
 class Announcement(msgspec.Struct, frozen=True):
@@ -210,38 +221,36 @@ class Announcement(msgspec.Struct, frozen=True):
     classes: bytes = b""
 
 
-async def ask_levels(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> Announcement | None:
-    """The highest feature levels of the node at ``address``; None if it does not answer in time.
+async def ask_levels(channel: grpc.aio.Channel, timeout_s: float) -> Announcement | None:
+    """The highest feature levels of the node at the other end of ``channel``; None if it does not answer in time.
 
     Older programs and HashiCorp Raft report none, which counts as level 0.0.
     """
-    async with service_channel(address, tls) as channel:
-        try:
-            status = await ClusterStub(channel).Status(StatusRequest(classes=True), timeout=timeout_s)
-        except grpc.aio.AioRpcError as error:
-            return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
+    try:
+        status = await ClusterStub(channel).Status(StatusRequest(classes=True), timeout=timeout_s)
+    except grpc.aio.AioRpcError as error:
+        return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
     newest = status.newest_levels
     return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id, status.classes)
 
 
 async def ask_snapshot_turn(
-    server: Server, request: SnapshotTurnRequest, timeout_s: float, tls: TlsDirectory | None = None
+    links: PeerLinks, server: Server, request: SnapshotTurnRequest, timeout_s: float
 ) -> SnapshotTurnResponse | None:
     """A voter's place in the queue for long snapshots; None if it is too old, or does not answer in time."""
-    async with peer_channel(server.address, timeout_s, tls, server.id) as channel:
-        try:
-            response: SnapshotTurnResponse = await PeerStub(channel).SnapshotTurn(request, timeout=timeout_s)
-        except grpc.aio.AioRpcError:
-            raise_if_cancelled()
-            return None
+    stub = PeerStub(links.to(server).urgent)
+    try:
+        response: SnapshotTurnResponse = await stub.SnapshotTurn(request, timeout=timeout_s)
+    except grpc.aio.AioRpcError:
+        raise_if_cancelled()
+        return None
     return response
 
 
-async def ask_order_entry(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> str:
-    """The address for binary order entry of the node at ``address``; "" if it has none or does not answer in time."""
-    async with service_channel(address, tls) as channel:
-        try:
-            status = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
-        except grpc.aio.AioRpcError:
-            return ""
+async def ask_order_entry(links: PeerLinks, server: Server, timeout_s: float) -> str:
+    """The address for binary order entry of ``server``; "" if it has none or does not answer in time."""
+    try:
+        status = await ClusterStub(links.to(server).urgent).Status(StatusRequest(), timeout=timeout_s)
+    except grpc.aio.AioRpcError:
+        return ""
     return str(status.order_entry)

@@ -35,6 +35,11 @@ class AppendEntries(msgspec.Struct, frozen=True, gc=False):
         """Whether this request carries nothing but the term."""
         return not (self.prev_log_index or self.entries or self.leader_commit)
 
+    @property
+    def size_bytes(self) -> int:
+        """The size of the entries' payloads."""
+        return sum([len(entry.data) + len(entry.extensions) for entry in self.entries]) if self.entries else 0
+
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, gc=False):
     """The answer to :class:`AppendEntries`."""

@@ -16,10 +16,12 @@ from matchengine.replication.transport.pending import (
     Pending,
     Reachability,
     is_refusal,
+    is_timeout,
     raise_if_cancelled,
     reason_of,
 )
 from matchengine.replication.transport.wire import WireError, encode_append_entries
+from matchengine.util.link_timeout import LinkTimeout
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
@@ -30,8 +32,8 @@ MAX_WAITING: Final = 128
 class Appender:
     """Sends single requests until one is answered, then a pipeline of requests until it breaks.
 
-    ``deadline_s`` limits the time in which requests wait and no answer comes.  It begins anew with every answer: many
-    large requests take longer on a slow connection, and what has not arrived in time is sent again.
+    Only the oldest request is timed, from the last answer on, so its wait behind other requests does not count.  Its
+    limit is a :class:`~matchengine.util.link_timeout.LinkTimeout` that begins at ``silence_s``.
     """
 
     def __init__(
@@ -40,14 +42,15 @@ class Appender:
         header: pb.RPCHeader,
         decode: Decode,
         reachability: Reachability,
-        deadline_s: float,
+        silence_s: float,
         loop: asyncio.AbstractEventLoop,
     ) -> None:
         self._decode = decode
         self._reachability = reachability
         self._stub = stub
         self._header = header
-        self._deadline_s = deadline_s
+        self._timeout = LinkTimeout(silence_s)
+        self._silence_s = silence_s
         self._loop = loop
         self._unsent: deque[Pending] = deque()
         self._sent: deque[Pending] = deque()
@@ -71,7 +74,7 @@ class Appender:
         self._unsent.append(pending)
         self._more.set()
         if self._deadline_timer is None:
-            self._deadline_timer = self._loop.call_at(pending.sent_at + self._deadline_s, self._check_oldest)
+            self._deadline_timer = self._loop.call_at(pending.sent_at + self._silence_s, self._check_oldest)
 
     async def close(self) -> None:
         """End the stream and report all waiting requests as unanswered."""
@@ -89,11 +92,14 @@ class Appender:
     async def _probe(self) -> bool:
         """Send a single request; returns whether it was answered."""
         pending = await self._next()
+        limit_s = self._timeout.limit_s(_size_of(pending))
         try:
-            message = await self._stub.AppendEntries(self._encode(pending), timeout=self._deadline_s)
+            message = await self._stub.AppendEntries(self._encode(pending), timeout=limit_s)
             self._answered(message)
         except BROKEN as error:
             raise_if_cancelled()
+            if is_timeout(error):
+                self._timeout.expired()
             self._reachability.failed(reason_of(error), is_refusal=is_refusal(error))
             self._give_up()
             return False
@@ -144,8 +150,14 @@ class Appender:
             raise WireError("an answer without a request")
         response = self._decode(self._sent[0].request, message)
         self._reachability.answered()
-        self._answered_at = self._loop.time()
-        self._sent.popleft().answered(response)
+        now = self._loop.time()
+        pending = self._sent.popleft()
+        self._timeout.answered(now - self._timed_from(pending), _size_of(pending))
+        self._answered_at = now
+        pending.answered(response)
+
+    def _timed_from(self, oldest: Pending) -> float:
+        return max(oldest.sent_at, self._answered_at)
 
     def _give_up(self) -> None:
         waiting = [*self._sent, *self._unsent]
@@ -159,9 +171,17 @@ class Appender:
         self._deadline_timer = None
         if self.idle:
             return
-        due = max((self._sent or self._unsent)[0].sent_at, self._answered_at) + self._deadline_s
-        if due <= self._loop.time():
-            if self._stream is not None:
-                self._stream.cancel()
-            due = self._loop.time() + self._deadline_s
-        self._deadline_timer = self._loop.call_at(due, self._check_oldest)
+        now = self._loop.time()
+        oldest = (self._sent or self._unsent)[0]
+        due = self._timed_from(oldest) + self._timeout.limit_s(_size_of(oldest))
+        if due <= now and self._stream is not None:
+            self._timeout.expired()
+            self._stream.cancel()
+        # A large request may be answered early, and the small one after it is then due sooner.
+        latest = now + self._silence_s
+        self._deadline_timer = self._loop.call_at(min(due, latest) if due > now else latest, self._check_oldest)
+
+
+def _size_of(pending: Pending) -> int:
+    assert isinstance(pending.request, AppendEntries)
+    return pending.request.size_bytes

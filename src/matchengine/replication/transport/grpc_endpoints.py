@@ -28,14 +28,13 @@ MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
 #: Calls of one connection beyond its limit that gRPC hands to the node.
 _REFUSED_CALLS: Final = 128
-#: gRPC's name for the time that one attempt to connect may take: a busy or distant node needs more than a pause.
-_CONNECT_MS: Final = "grpc.min_reconnect_backoff_ms"
-_MIN_PEER_CONNECT_S: Final = 0.5
 
 #: By itself gRPC rests up to two minutes between attempts to connect, and half a minute between look-ups of a name:
 #: a node that was gone, or has moved, would be away for as long.
 _RECONNECT: Final = (
     ("grpc.initial_reconnect_backoff_ms", 50),
+    # Despite its name, this is how long one attempt to connect may take.  The handshakes need several round trips.
+    ("grpc.min_reconnect_backoff_ms", int(1000 * HANDSHAKE_S)),
     ("grpc.dns_min_time_between_resolutions_ms", 1000),
     # Channels to one address otherwise share one connection, and with it one back-off.
     ("grpc.use_local_subchannel_pool", 1),
@@ -45,7 +44,8 @@ _RECONNECT: Final = (
 #: hang up on clients that ping more often than every five minutes.
 _KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
 #: An answer, or a window of large batches, must fit into the flow control of a connection that has just been made.
-_LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024)
+WINDOW_BYTES: Final = 4 * 1024 * 1024
+_LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", WINDOW_BYTES)
 #: A thousand orders in one frame instead of three, and their answer in one instead of seven: with TLS that saves 2 to
 #: 9 % of the processor time of nodes and clients.
 _LARGE_FRAMES: Final = ("grpc.http2.max_frame_size", 1024 * 1024)
@@ -94,31 +94,23 @@ _TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
 def service_channel(
-    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None, connect_s: float = 1.0
+    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None
 ) -> grpc.aio.Channel:
     """A :class:`RenewedChannel` to the services of the node at ``address``, for clients and for other nodes.
 
     ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
-    One attempt to connect may take ``connect_s``.
     """
-    options = dict((*_SERVICE_OPTIONS, (_CONNECT_MS, int(1000 * connect_s))))
+    options = dict(_SERVICE_OPTIONS)
     if max_unread_bytes is not None:
         options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
     make = partial(_new_channel, address, tuple(options.items()), tls, ANY_NODE)
     return cast("grpc.aio.Channel", RenewedChannel(make, has_name=_has_host_name(address)))
 
 
-def peer_channel(
-    address: str, connect_s: float, tls: TlsDirectory | None = None, server_id: str = ""
-) -> grpc.aio.Channel:
-    """A channel to the Raft transport of the peer at ``address``.
-
-    One attempt to connect may take ``connect_s``, and half a second at the least.  With ``tls``, only the node
-    ``server_id`` is accepted there.
-    """
-    connect_ms = int(1000 * max(_MIN_PEER_CONNECT_S, connect_s))
-    make = partial(_new_channel, address, (*_PEER_OPTIONS, (_CONNECT_MS, connect_ms)), tls, host_of(server_id))
-    return cast("grpc.aio.Channel", RenewedChannel(make)) if _has_host_name(address) else make()
+def peer_channel(address: str, tls: TlsDirectory | None = None, server_id: str = "") -> grpc.aio.Channel:
+    """A :class:`RenewedChannel` to the member at ``address``.  With ``tls``, only ``server_id`` is accepted there."""
+    make = partial(_new_channel, address, _PEER_OPTIONS, tls, host_of(server_id))
+    return cast("grpc.aio.Channel", RenewedChannel(make, has_name=_has_host_name(address)))
 
 
 def _has_host_name(address: str) -> bool:

@@ -1,16 +1,13 @@
-"""Sends requests and snapshots to peers, over two gRPC channels to each: for large requests and for urgent ones."""
+"""Sends Raft's requests to peers, each kind on its channel of the peer's link and with its timeout."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from typing import Any, Final, TypeAlias
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
 
 import grpc
-import msgspec
 
-from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.raft.messages import (
     AppendEntries,
     InstallSnapshot,
@@ -22,30 +19,30 @@ from matchengine.replication.raft.messages import (
 )
 from matchengine.replication.raft.pace import latest_answer_s
 from matchengine.replication.raft.settings import Timing
-from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
+from matchengine.replication.raft.types import Server, ServerId
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.transport.appends import Appender
 from matchengine.replication.transport.cluster_calls import for_cluster
-from matchengine.replication.transport.grpc_endpoints import peer_channel
+from matchengine.replication.transport.outbound import OpenSnapshot, SnapshotSender
+from matchengine.replication.transport.peer_links import PeerLink, PeerLinks
 from matchengine.replication.transport.pending import (
     BROKEN,
-    Decode,
     Pending,
     Reachability,
     is_refusal,
+    is_timeout,
     raise_if_cancelled,
     reason_of,
 )
 from matchengine.replication.transport.wire import (
     WireError,
     decode_response,
-    encode_install_snapshot,
     encode_request_pre_vote,
     encode_request_vote,
-    encode_snapshot_data,
     encode_timeout_now,
     make_header,
 )
+from matchengine.util.link_timeout import LinkTimeout
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
@@ -53,26 +50,9 @@ from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 _UNEXPECTED_COMMAND: Final = "unexpected command"
 #: Limit for the pending small calls to one peer.
 _MAX_CALLS: Final = 64
-#: Channels that were idle for this time are closed when a new one is opened.
-_IDLE_S: Final = 60.0
-
-
-class _Deadlines(msgspec.Struct, frozen=True):
-    """Time limits in seconds: for each kind of call, for connecting, and until a peer counts as silent."""
-
-    heartbeat: float
-    vote: float
-    timeout_now: float
-    append: float
-    connect: float
-    silence: float
-
-
-def _deadlines(timing: Timing) -> _Deadlines:
-    election = timing.election_timeout_ms / 1000
-    # Late answers are useful: the core widens its timeouts by how late they are.
-    late = latest_answer_s(timing)
-    return _Deadlines(2 * timing.heartbeat_timeout_ms / 1000, late, election, late, election, 2 * election)
+#: The streams to a peer end when no request was sent for one to two times this.  An idle stream would stay on its
+#: connection after the link has moved to a new one, and nothing would keep the old connection in use.
+_IDLE_S: Final = 5.0
 
 
 class GrpcNetwork:
@@ -90,19 +70,19 @@ class GrpcNetwork:
         timing: Timing,
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
-        tls: TlsDirectory | None = None,
+        links: PeerLinks,
         cluster_id: Callable[[], str] = str,
     ) -> None:
         self._cluster_id = cluster_id
-        self._tls = tls
+        self._links = links
         self._header = make_header(server_id, address)
-        self._deadlines = _deadlines(timing)
+        self._timing = timing
         self._open_snapshot = open_snapshot
         self._loop = loop
         self._peers: dict[ServerId, _Peer] = {}
         self._closing: set[asyncio.Task[None]] = set()
         self._closed = False
-        self._sweep = loop.call_later(self._deadlines.append, self._retire_gone)
+        self._sweep = loop.call_later(_IDLE_S, self._retire_idle)
 
     def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:
         """See :class:`~matchengine.replication.replica.contracts.Network`."""
@@ -113,7 +93,7 @@ class GrpcNetwork:
             self._peer(to).send(pending)
 
     async def close(self) -> None:
-        """Close all channels; waiting requests are reported as unanswered."""
+        """End all calls; waiting requests are reported as unanswered."""
         self._closed = True
         self._sweep.cancel()
         for server_id in list(self._peers):
@@ -122,44 +102,31 @@ class GrpcNetwork:
             await asyncio.wait(self._closing)
 
     def _peer(self, to: Server) -> _Peer:
-        peer, credentials = self._peers.get(to.id), current(self._tls)
-        if peer is None or peer.address != to.address or peer.credentials is not credentials:
-            reachability = Reachability(to.id, to.address, self._deadlines.silence, self._loop.time)
+        link = self._links.to(to)
+        peer = self._peers.get(to.id)
+        if peer is None or peer.link is not link or peer.credentials is not link.credentials:
+            unreachable_s = 2 * self._timing.election_timeout_ms / 1000
+            reachability = Reachability(to.id, to.address, unreachable_s, self._loop.time)
         elif peer.reachability.may_be_another:
             # gRPC looks a name up only when a connection fails, and one to a server that has taken the peer's former
-            # IP address does not fail.  New channels begin with a look-up.
+            # IP address does not fail.
+            link.reconnect()
             reachability = peer.reachability
             reachability.reconnected()
         else:
             return peer
         if peer is not None:
             self._retire(to.id)
-        self._retire_idle()
         peer = self._peers[to.id] = _Peer(
-            to,
-            self._header,
-            self._deadlines,
-            self._open_snapshot,
-            self._loop,
-            self._tls,
-            self._cluster_id,
-            reachability,
+            to, link, self._header, self._timing, self._open_snapshot, self._loop, self._cluster_id, reachability
         )
         return peer
 
     def _retire_idle(self) -> None:
-        """Close the channels to peers that are no longer called, such as removed members."""
         before = self._loop.time() - _IDLE_S
         for server_id in [key for key, peer in self._peers.items() if peer.is_idle_since(before)]:
             self._retire(server_id)
-
-    def _retire_gone(self) -> None:
-        """Close the channels to peers that failed and are no longer called: gRPC would keep trying to connect."""
-        before = self._loop.time() - self._deadlines.append
-        for server_id, peer in list(self._peers.items()):
-            if peer.reachability.is_failing and peer.is_idle_since(before):
-                self._retire(server_id)
-        self._sweep = self._loop.call_later(self._deadlines.append, self._retire_gone)
+        self._sweep = self._loop.call_later(_IDLE_S, self._retire_idle)
 
     def _retire(self, server_id: ServerId) -> None:
         task = self._loop.create_task(self._peers.pop(server_id).close())
@@ -168,39 +135,39 @@ class GrpcNetwork:
 
 
 class _Peer:
-    """The channels to one server and the calls on them.
+    """The calls to one server.
 
-    Heartbeats and votes use a separate connection.  Otherwise they would wait behind large appends and snapshots, and a
-    follower that is catching up could start an election.
-    Heartbeats have one stream there, because a call for each of them would cost both sides almost twice as much.
+    Heartbeats have a stream like appends, because a call for each of them would cost both sides almost twice as much.
     """
 
     def __init__(
         self,
         server: Server,
+        link: PeerLink,
         header: pb.RPCHeader,
-        deadlines: _Deadlines,
+        timing: Timing,
         open_snapshot: OpenSnapshot,
         loop: asyncio.AbstractEventLoop,
-        tls: TlsDirectory | None,
         cluster_id: Callable[[], str],
         reachability: Reachability,
     ) -> None:
         self.id = server.id
-        self.address = address = server.address
-        #: What both channels show, as long as the files do not change.
-        self.credentials = current(tls)
-        self._header = header
-        self._deadlines = deadlines
-        self._open_snapshot = open_snapshot
-        self._loop = loop
-        self._channels = [
-            for_cluster(peer_channel(address, deadlines.connect, tls, server.id), cluster_id) for _ in range(2)
-        ]
-        self._stub, self._urgent = (RaftTransportStub(channel) for channel in self._channels)
+        self.address = server.address
+        self.link = link
+        #: The certificate that the streams have shown.
+        self.credentials = link.credentials
         self.reachability = reachability
-        self._appender = Appender(self._stub, header, self._decode, self.reachability, deadlines.append, loop)
-        self._heartbeats = Appender(self._urgent, header, self._decode, self.reachability, deadlines.heartbeat, loop)
+        self._header = header
+        self._loop = loop
+        bulk = RaftTransportStub(for_cluster(link.bulk, cluster_id))
+        self._urgent = RaftTransportStub(for_cluster(link.urgent, cluster_id))
+        # Late answers are useful: the core widens its timeouts by how late they are.
+        late_s = latest_answer_s(timing)
+        heartbeat_s = 2 * timing.heartbeat_timeout_ms / 1000
+        self._appender = Appender(bulk, header, self._decode, reachability, late_s, loop)
+        self._heartbeats = Appender(self._urgent, header, self._decode, reachability, heartbeat_s, loop)
+        self._snapshots = SnapshotSender(bulk, header, open_snapshot)
+        self._small_timeout = LinkTimeout(late_s)
         self._calls: set[asyncio.Task[None]] = set()
         self._snapshot: asyncio.Task[None] | None = None
         self._used_at = loop.time()
@@ -221,15 +188,13 @@ class _Peer:
                 self._send_small(pending)
 
     async def close(self) -> None:
-        """Cancel the calls, which are then reported as unanswered, and close the channels."""
+        """Cancel the calls, which are then reported as unanswered."""
         for task in self._calls:
             task.cancel()
         await self._appender.close()
         await self._heartbeats.close()
         if self._calls:
             await asyncio.wait(self._calls)
-        for channel in self._channels:
-            await channel.close()
 
     def _send_small(self, pending: Pending) -> None:
         if len(self._calls) >= _MAX_CALLS:
@@ -257,31 +222,34 @@ class _Peer:
 
     async def _small(self, pending: Pending) -> None:
         try:
-            message = await self._call(pending.request)
+            message = await self._call(pending.request, self._small_timeout.limit_s())
             response = self._decode(pending.request, message)
         except BROKEN as error:
             raise_if_cancelled()
+            if is_timeout(error):
+                self._small_timeout.expired()
             too_old = _is_too_old(pending.request, error)
             self.reachability.failed(reason_of(error), is_refusal=is_refusal(error) and not too_old)
             pending.unanswered(too_old=too_old)
         else:
+            self._small_timeout.answered(self._loop.time() - pending.sent_at)
             self.reachability.answered()
             pending.answered(response)
 
-    def _call(self, request: Request) -> Any:
-        stub, header, deadlines = self._urgent, self._header, self._deadlines
+    def _call(self, request: Request, timeout_s: float) -> Any:
+        stub, header = self._urgent, self._header
         match request:
             case RequestVote():
-                return stub.RequestVote(encode_request_vote(header, request), timeout=deadlines.vote)
+                return stub.RequestVote(encode_request_vote(header, request), timeout=timeout_s)
             case RequestPreVote():
-                return stub.RequestPreVote(encode_request_pre_vote(header, request), timeout=deadlines.vote)
+                return stub.RequestPreVote(encode_request_pre_vote(header, request), timeout=timeout_s)
             case TimeoutNow():
-                return stub.TimeoutNow(encode_timeout_now(header, request), timeout=deadlines.timeout_now)
+                return stub.TimeoutNow(encode_timeout_now(header, request), timeout=timeout_s)
         raise AssertionError(f"{type(request).__name__} is not a small request")
 
     async def _install(self, pending: Pending, request: InstallSnapshot) -> None:
         try:
-            response = await send_snapshot(self._stub, self._header, self._decode, request, self._open_snapshot)
+            response = self._decode(request, await self._snapshots.send(request))
         except WireError:
             return  # it has been told
         except Exception as error:  # noqa: BLE001 - the core retries after any error of the store
@@ -309,55 +277,3 @@ def _is_too_old(request: Request, error: BaseException) -> bool:
     if not isinstance(request, RequestPreVote) or not isinstance(error, grpc.aio.AioRpcError):
         return False
     return error.code() is grpc.StatusCode.UNIMPLEMENTED or _UNEXPECTED_COMMAND in (error.details() or "")
-
-
-# --- outbound snapshot ---------------------------------------------------------------------
-
-#: The size of a snapshot and its bytes, in chunks of any length; may block.
-OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
-
-_CHUNK_BYTES: Final = 64 * 1024
-#: Time limit for a peer to accept one chunk, in seconds.
-_PROGRESS_S: Final = 10.0
-#: Time limit for the response, in seconds: the peer first stores the snapshot and restores its state machine.
-_ANSWER_S: Final = 300.0
-
-
-async def send_snapshot(
-    stub: RaftTransportStub,
-    header: pb.RPCHeader,
-    decode: Decode,
-    request: InstallSnapshot,
-    open_snapshot: OpenSnapshot,
-) -> Response:
-    """Send the snapshot; returns the response.  Raises errors of the store and of the call, and TimeoutError."""
-    size, chunks = await asyncio.to_thread(open_snapshot, request.snapshot)
-    call = stub.InstallSnapshot()
-    try:
-        # A peer that refuses the snapshot responds before the end of the data.
-        with contextlib.suppress(*BROKEN):
-            await _send(call, encode_install_snapshot(header, request, size), chunks)
-        raise_if_cancelled()
-        async with asyncio.timeout(_ANSWER_S):
-            return decode(request, await call)
-    finally:
-        call.cancel()
-
-
-async def _send(call: Any, first: pb.InstallSnapshotRequest, chunks: Iterator[bytes]) -> None:
-    await _write(call, first)
-    async for chunk in _read(chunks):
-        for start in range(0, len(chunk), _CHUNK_BYTES):
-            await _write(call, encode_snapshot_data(first.rpc_header, chunk[start : start + _CHUNK_BYTES]))
-    await call.done_writing()
-
-
-async def _write(call: Any, message: pb.InstallSnapshotRequest) -> None:
-    async with asyncio.timeout(_PROGRESS_S):
-        await call.write(message)
-
-
-async def _read(chunks: Iterator[bytes]) -> AsyncIterator[bytes]:
-    """The chunks, which are read on another thread."""
-    while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
-        yield chunk

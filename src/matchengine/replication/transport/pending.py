@@ -43,6 +43,11 @@ def is_refusal(error: BaseException) -> bool:
     return isinstance(error, WireError)
 
 
+def is_timeout(error: BaseException) -> bool:
+    """Whether a call has ended because its time limit has passed."""
+    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+
+
 class Pending:
     """Settles an :class:`~matchengine.replication.replica.contracts.ReplyHandler` once; later calls are ignored."""
 
@@ -89,11 +94,6 @@ class Reachability:
         self._logged_at: float | None = None
         self._refused_since: float | None = None
         self._complaint = ""
-
-    @property
-    def is_failing(self) -> bool:
-        """Whether the last call has failed."""
-        return self._silent_since is not None
 
     @property
     def may_be_another(self) -> bool:

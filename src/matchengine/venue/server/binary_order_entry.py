@@ -31,7 +31,7 @@ from matchengine.venue.server.batches import OrderRate, check_orders
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
-
+from matchengine.replication.raft.types import Server
 
 logger = logging.getLogger(__name__)
 
@@ -144,6 +144,7 @@ class BinaryOrderEntry:
 # --- leader port ---------------------------------------------------------------------------
 # Where the leader takes binary order entry, as a follower tells its clients.
 
+#: Time limit for the leader's answer, in addition to its round trip.
 _ASK_S: Final = 0.5
 #: Time until a leader that gave no address is asked again, in seconds.
 _REST_S: Final = 1.0
@@ -169,7 +170,10 @@ class LeaderPort:
             is_same = (status.leader_address, status.term) == (self._leader, self._term)
             if not status.leader_address or (is_same and (self._address or now_s < self._ask_again_s)):
                 return
-            self._address = await ask_order_entry(status.leader_address, _ASK_S, self._node.tls)
+            leader = Server(status.leader_id, status.leader_address)
+            group = self._node.group
+            timeout_s = _ASK_S + group.round_trips_s.get(leader.id, 0)
+            self._address = await ask_order_entry(group.links, leader, timeout_s)
             self._leader, self._term, self._ask_again_s = status.leader_address, status.term, now_s + _REST_S
 
     def address_of(self, leader: str) -> str:

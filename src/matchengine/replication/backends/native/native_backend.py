@@ -15,7 +15,6 @@ import grpc
 
 from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
-from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.native.disk_thread import DiskThread
@@ -35,6 +34,7 @@ from matchengine.replication.raft.types import EntryType, Restored, Role
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
+from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.replication.transport.server import RaftTransportService, add_transport
 from matchengine.util.shielding import shield, shield_opening
 from matchengine.v1.cluster_pb2_grpc import add_QuiescenceServicer_to_server
@@ -62,11 +62,10 @@ class _NoQuiescence:
 class NativeBackend:
     """See :class:`matchengine.replication.contracts.backend.Backend`."""
 
-    def __init__(
-        self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
-    ) -> None:
+    def __init__(self, config: NodeConfig, machine: StateMachine, listener: Listener, links: PeerLinks) -> None:
         self._config = config
-        self._tls = tls
+        self._links = links
+        self._tls = links.tls
         self._machine = machine
         self._listener = listener
         self._contact = LeaderContact(config.timing.tick_ms, time.monotonic)
@@ -138,7 +137,7 @@ class NativeBackend:
             timing,
             lambda meta: (meta.size, snapshots.open(meta)),
             self._loop,
-            self._tls,
+            self._links,
             lambda: self.cluster_id,
         )
         self._measured = MeasuredNetwork(self._network) if config.metrics else None
@@ -194,7 +193,7 @@ class NativeBackend:
         self.replica.stop(error)
 
     async def close(self) -> None:
-        """Close the connections to peers, wait for the disk, and unlock the directory."""
+        """End the calls to peers, wait for the disk, and unlock the directory."""
         await self._network.close()
         self._worker.close()
         # A snapshot that is being written has its file in the directory.

@@ -1,0 +1,88 @@
+"""The connections from this node to each other member, which Raft and all other calls between members share.
+
+A connection that is first made during a failover needs a name server and a handshake at the worst moment.  So a link
+outlives the calls on it, and ``host/link_probes.py`` keeps it in use.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final, cast
+
+import grpc
+
+from matchengine.replication.auth.directory import TlsDirectory, current
+from matchengine.replication.raft.types import Server, ServerId
+from matchengine.replication.transport.connection_check import ConnectionCheck
+from matchengine.replication.transport.grpc_endpoints import peer_channel
+from matchengine.replication.transport.renewed_channel import RenewedChannel
+
+
+class PeerLink:
+    """Two channels to one server, each with a connection of its own.
+
+    ``bulk`` carries entries and snapshots, and ``urgent`` everything else.  On one connection, heartbeats would wait
+    behind megabytes, and a follower that is catching up could start an election.
+    """
+
+    def __init__(self, server: Server, tls: TlsDirectory | None) -> None:
+        self.urgent: Final = peer_channel(server.address, tls, server.id)
+        self.bulk: Final = peer_channel(server.address, tls, server.id)
+        #: The certificate that new calls show.
+        self.credentials = current(tls)
+        self._renewed = [cast("RenewedChannel", channel) for channel in (self.urgent, self.bulk)]
+        # A stream on a dead connection runs into its own timeout, so nobody has to be told of a replacement.
+        self._checks = {each: ConnectionCheck(server.address, each, lambda: None) for each in self._renewed}
+
+    def reconnect(self) -> None:
+        """Make new calls on new connections, which begin with a look-up of the name.  Calls in flight continue."""
+        for channel in self._renewed:
+            channel.replace(channel.make())
+
+    def doubt(self, channel: grpc.aio.Channel) -> None:
+        """A call on ``channel`` has timed out.  Replace its connection if the server answers on a new one."""
+        self._checks[cast("RenewedChannel", channel)].doubt()
+
+    async def close(self) -> None:
+        """Close both channels, which cancels their calls."""
+        for channel, check in self._checks.items():
+            await check.close()
+            await channel.close()
+
+
+class PeerLinks:
+    """One :class:`PeerLink` for each server that this node calls.  Callers ask for the link before each call."""
+
+    def __init__(self, tls: TlsDirectory | None = None) -> None:
+        self.tls = tls
+        self._links: dict[tuple[ServerId, str], PeerLink] = {}
+        self._used: set[tuple[ServerId, str]] = set()
+        self._closing: set[asyncio.Task[None]] = set()
+
+    def to(self, server: Server) -> PeerLink:
+        """The link to ``server``, which shows the node's newest certificate."""
+        key = (server.id, server.address)
+        self._used.add(key)
+        link = self._links.get(key)
+        if link is None:
+            link = self._links[key] = PeerLink(server, self.tls)
+        credentials = current(self.tls)
+        if link.credentials is not credentials:
+            link.credentials = credentials
+            link.reconnect()
+        return link
+
+    def close_unused(self) -> None:
+        """Close the links that nobody has asked for since the last call of this method, as to removed members."""
+        for key in self._links.keys() - self._used:
+            task = asyncio.create_task(self._links.pop(key).close())
+            self._closing.add(task)
+            task.add_done_callback(self._closing.discard)
+        self._used.clear()
+
+    async def close(self) -> None:
+        """Close all links."""
+        self._used.clear()
+        self.close_unused()
+        if self._closing:
+            await asyncio.wait(self._closing)
