@@ -25,7 +25,7 @@ from matchengine.replication.host.run_node import run_node
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index
-from matchengine.replication.server import serve
+from matchengine.replication.server import own_reads, serve
 from matchengine.replication.server.checks import strict
 from matchengine.replication.server.machine import MachineService, accept_any
 from matchengine.replication.server.own_services import own_services
@@ -177,9 +177,10 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     async def read_index(self) -> Index:
         """Wait until :attr:`machine` reflects every command completed before this call, and return the applied index.
 
-        Read the machine before the next ``await``.  Raises NotLeaderError if no leader is known.
+        Read the machine before the next ``await``.  While the leader changes, the call waits for the next one.  Raises
+        NotLeaderError after 10 s without a leader, and StoppedError when the node stops.
         """
-        return await self._raft.read_index()
+        return await own_reads.read_index(self._raft, TIMEOUT_S)
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
         """Run ``look()``, a slow read of :attr:`machine`, on a thread; return the applied index and the result.
@@ -246,11 +247,12 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     ) -> Coroutine[Any, Any, T]:
         """Run a linearizable query on this node, which need not lead: ``await node.query(Bank.balance, "alice")``.
 
-        Raises what the query raises, TypeError unless ``method`` is marked with ``@query``, and NotLeaderError if no
-        leader is known.
+        While the leader changes, the call waits for the next one.  Raises what the query raises, TypeError unless
+        ``method`` is marked with ``@query``, NotLeaderError after 10 s without a leader, and StoppedError when the node
+        stops.
         """
         self._require_loop("query")
-        return self._commands.query(method, *args, **kwargs)
+        return self._commands.query(TIMEOUT_S, method, *args, **kwargs)
 
     async def watch(
         self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
@@ -287,7 +289,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     def query_blocking(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Work like :meth:`query` in a plain handler, or on any other thread than the node's."""
         loop = self._loop_for_blocking("query")
-        return cast("T", run_on(loop, self._commands.query(method, *args, **kwargs)).result())
+        return cast("T", run_on(loop, self._commands.query(TIMEOUT_S, method, *args, **kwargs)).result())
 
     def _running_loop(self) -> asyncio.AbstractEventLoop:
         if self._loop is None or self._loop.is_closed():

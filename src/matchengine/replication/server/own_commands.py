@@ -11,6 +11,7 @@ from matchengine.errors import RefusedError
 from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.machines.machine import MachineCodec
 from matchengine.replication.machines.ordering import sorted_json
+from matchengine.replication.server import own_reads
 from matchengine.replication.server.own_session import CLIENT_NAME, OwnSession
 from matchengine.replication.server.request_ids import RequestIds
 from matchengine.replication.server.sessions import sessions_of
@@ -95,9 +96,9 @@ class OwnCommands:
         """The result in the answer of a typed machine; the answer itself for any other machine."""
         return answer if self._machine.codec is None else self.codec.result_in(answer)
 
-    async def query(self, method: Callable[..., Any], /, *args: object, **kwargs: object) -> Any:
+    async def query(self, timeout_s: float, method: Callable[..., Any], /, *args: object, **kwargs: object) -> Any:
         """The result of one query.  It passes through JSON as a client's does, so it shares nothing with the state."""
         request, result_in = self.codec.ask(method, *args, **kwargs)
-        await self._node.read_index()
+        await own_reads.read_index(self._node, timeout_s)
         machine = cast("Queryable", self._machine.inner)
         return result_in(self._machine.context.run(machine.query, request))

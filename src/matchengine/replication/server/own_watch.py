@@ -5,16 +5,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncGenerator
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from matchengine.errors import BusyError, NotLeaderError, StoppedError, UnknownOutcomeError
+from matchengine.errors import StoppedError
 from matchengine.replication.ingress.watches import Update, Watches
+from matchengine.replication.server.own_reads import RETRY_S, TEMPORARY_ERRORS
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
-
-#: The pause before a watch without a leader begins again.
-_RETRY_S: Final = 0.1
 
 
 class OwnWatch:
@@ -49,10 +47,10 @@ class OwnWatch:
         while not self._node.is_stopping:
             try:
                 await self._watches.serve(request, self._take)
-            except (NotLeaderError, BusyError, UnknownOutcomeError):
+            except TEMPORARY_ERRORS:
                 if time.monotonic() - self._updated_s > self._timeout_s:
                     raise
-            await asyncio.sleep(_RETRY_S)
+            await asyncio.sleep(RETRY_S)
         raise StoppedError(f"node {self._node.config.id} is stopping")
 
     async def _take(self, update: Update) -> None:
