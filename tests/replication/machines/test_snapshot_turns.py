@@ -25,9 +25,11 @@ from matchengine.replication.raft.types import Configuration, Server
 from matchengine.replication.replica.snapshot_policy import DEFAULT_POLICY, LONG_PAUSE_S
 from matchengine.replication.server.cluster import PeerService
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import PeerServicer
 from matchengine.venue.exchange_machine import RecordedExchange
+from shifted_loop import on_shifted_loop
 
 DUE = DEFAULT_POLICY.entries
 
@@ -51,6 +53,8 @@ class Member:
         self.is_silent = False
         self.is_behind = False
         self.stamp_ns = 1
+        self.round_trips_s = {}
+        self.read_s = 0
         self.may_end = asyncio.Event()
         self.turns = snapshot_turns.SnapshotTurns(self, lambda: self.pause_s, self.ask)
 
@@ -71,6 +75,7 @@ class Member:
         return SimpleNamespace(configuration=Configuration(servers), snapshot_index=self.snapshot_index)
 
     async def read_index(self):
+        await asyncio.sleep(self.read_s)
         if self.is_behind:
             raise NotLeaderError
 
@@ -168,6 +173,61 @@ async def test_the_successor_is_the_healthy_voter_with_the_newest_snapshot(fault
         vars(c).update(fault, snapshot_index=5)
         await a.take_turn()
         assert (world.leader, world.begun) == (successor, ["a"])
+
+
+async def take_turn_in_shifted_time(member, on_time=lambda _now_s: None):
+    loop = asyncio.get_running_loop()
+    member.may_end.set()
+    member.become_due()
+    for tenth in range(1000):
+        on_time(tenth / 10)
+        await loop.passes(0.1)
+        await loop.passes(0)
+    assert not member.turns._due_index
+
+
+@pytest.mark.parametrize(
+    ("round_trips_s", "successor"),
+    [
+        ({"b": 0.001, "c": 0.15}, "b"),
+        ({"b": 0.08, "c": 0.15}, "b"),
+        ({"b": 0.15}, "b"),
+        ({"b": 0.001, "c": 0.004}, "c"),
+        ({"b": 0.15, "c": 0.151}, "c"),
+    ],
+)
+async def test_a_newer_snapshot_counts_only_among_the_nearest_voters(round_trips_s, successor):
+    async with voters() as (world, a, _, c):
+        a.round_trips_s = round_trips_s
+        c.snapshot_index = 5
+        await a.take_turn()
+        assert (world.leader, world.begun) == (successor, ["a"])
+
+
+@on_shifted_loop
+@pytest.mark.parametrize(
+    ("fault", "lasts_s", "successor"), [("is_behind", 2, "b"), ("is_behind", 99, "c"), ("is_silent", 2, "c")]
+)
+async def test_a_distant_voter_leads_only_if_the_near_one_is_down_or_stays_behind(fault, lasts_s, successor):
+    async with voters() as (world, a, b, _):
+        a.pause_s = 1
+        a.round_trips_s = {"b": 0.001, "c": 0.15}
+        await take_turn_in_shifted_time(a, lambda now_s: setattr(b, fault, now_s < lasts_s))
+        assert (world.leader, world.begun) == (successor, ["a"])
+
+
+@on_shifted_loop
+@pytest.mark.parametrize(
+    ("round_trip_s", "read_s", "begun"), [(0.3, 0.9, "a"), (2, 6, "a"), (0.001, 0.9, "a as leader")]
+)
+async def test_a_distant_voter_may_take_longer_for_a_read_than_a_near_one(round_trip_s, read_s, begun):
+    async with voters() as (world, a, b, c):
+        a.pause_s = 1
+        for each in (a, b, c):
+            each.round_trips_s = dict.fromkeys(world.members.keys() - {each.config.id}, round_trip_s)
+            each.read_s = read_s
+        await take_turn_in_shifted_time(a)
+        assert world.begun == [begun]
 
 
 async def test_silent_voters_are_asked_once_and_prevent_no_snapshot():
@@ -302,6 +362,8 @@ async def test_an_older_or_stopped_voter_counts_as_silent(single, monkeypatch):
     monkeypatch.setattr(PeerService, "SnapshotTurn", PeerServicer.SnapshotTurn)  # UNIMPLEMENTED
     [node] = await single.start()
     server = Server("a", node.config.address)
-    assert await ask_snapshot_turn(server, SnapshotTurnRequest(), TIMEOUT_S) is None
+    links = PeerLinks()
+    assert await ask_snapshot_turn(links, server, SnapshotTurnRequest(), TIMEOUT_S) is None
     await node.stop()
-    assert await ask_snapshot_turn(server, SnapshotTurnRequest(), TIMEOUT_S) is None
+    assert await ask_snapshot_turn(links, server, SnapshotTurnRequest(), TIMEOUT_S) is None
+    await links.close()

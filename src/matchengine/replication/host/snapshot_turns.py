@@ -5,7 +5,8 @@ The cluster does not notice that in one follower.
 
 Rules of this file.  A voter claims the turn before it asks the others for the last time, so two voters that reach each
 other never both get it.  It then announces the turn, so that its silence is not taken for a failure.  Every wait has a
-bound, after which the snapshot is taken anyway: only latency depends on the turns.
+bound, after which the snapshot is taken anyway: only latency depends on the turns.  A bound grows with the
+round trips that its step needs, so a distant voter does not look like a slow one.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from typing import Final, Protocol, TypeAlias
 
 from matchengine.errors import MatchEngineError, NothingNewError, StoppedError, UnstorableStateError
 from matchengine.replication.host.peer_calls import LocalMember
-from matchengine.replication.raft.types import Index, Server
+from matchengine.replication.raft.types import Index, Server, ServerId
 from matchengine.replication.replica.snapshot_policy import (
     DEFAULT_POLICY,
     LONG_PAUSE_S,
@@ -41,6 +42,12 @@ _MIN_STEP_S: Final = 5.0
 _STEPS_PER_TURN: Final = 6
 #: A former leader stays responsive for this time, so that it can redirect its clients.
 _REDIRECT_S: Final = 0.5
+#: A follower's read takes a round trip to the leader, one from there to a majority, and up to two for the entries.
+_ROUND_TRIPS_PER_READ: Final = 4
+#: Enough for two attempts to hand over, each with a new connection, a read of the successor, and an election.
+_ROUND_TRIPS_PER_STEP: Final = 24
+#: A voter is near if its round trip exceeds the shortest one by at most this time, as between the zones of a region.
+_NEAR_S: Final = 0.01
 
 
 class SnapshottingMember(LocalMember, Protocol):
@@ -98,6 +105,10 @@ class SnapshotTurns:
         """The address of another voter that has the turn, or ``""``."""
         return self._announced_address if time.monotonic() < self._announced_until_s else ""
 
+    @property
+    def _longest_round_trip_s(self) -> float:
+        return max(self._node.round_trips_s.values(), default=0.0)
+
     def may_snapshot(self, entries: int, size_bytes: int) -> bool:
         """See :class:`contracts.backend.Listener`."""
         policy = self._stretched
@@ -108,7 +119,7 @@ class SnapshotTurns:
         pause_s = self._expected_pause_s()
         if pause_s < LONG_PAUSE_S:
             return True
-        self._step_s = max(_MIN_STEP_S, 2 * pause_s)
+        self._step_s = max(_MIN_STEP_S, 2 * pause_s) + _ROUND_TRIPS_PER_STEP * self._longest_round_trip_s
         self._due_index = self._node.applied
         self._is_due.set()
         return False
@@ -191,16 +202,29 @@ class SnapshotTurns:
 
     async def _hand_over(self, others: _OtherVoters) -> None:
         node = self._node
+        loop = asyncio.get_running_loop()
+        patience_ends_s = loop.time() + self._step_s / 2
         while node.is_leader and (responses := await others.ask(SnapshotTurnRequest(needs_successor=True))):
             ready = {server.id: each.snapshot_index for server, each in responses.items() if each.can_lead}
-            if ready:
+            # The lead would stay at a distant site, so a near voter that is not ready gets time to catch up.
+            is_patient = loop.time() < patience_ends_s
+            considered = [server.id for server in responses] if is_patient else list(ready)
+            candidates = [voter for voter in self._nearest(considered) if voter in ready]
+            if candidates:
                 # The voter with the newest snapshot can lead longest.
-                successor = max(ready, key=ready.__getitem__)
+                successor = max(candidates, key=ready.__getitem__)
                 fields = {"node": node.config.id, "successor": successor}
                 logger.info("node %(node)s hands over to %(successor)s before a long snapshot", fields)
                 with suppress(MatchEngineError):  # tried again while this node leads
                     await node.transfer_leadership(successor)
             await asyncio.sleep(_REDIRECT_S)
+
+    def _nearest(self, voters: Collection[ServerId]) -> list[ServerId]:
+        """Those of ``voters`` that are about as near as the nearest.  One without a known round trip comes last."""
+        known = self._node.round_trips_s
+        round_trips_s = {voter: known.get(voter, math.inf) for voter in voters}
+        shortest_s = min(round_trips_s.values(), default=math.inf)
+        return [voter for voter in voters if round_trips_s[voter] <= shortest_s + _NEAR_S]
 
     async def _snapshot(self) -> None:
         try:
@@ -215,9 +239,11 @@ class SnapshotTurns:
             await asyncio.sleep(_POLL_S)
 
     async def _is_caught_up(self) -> bool:
-        """Whether this node applies all committed entries sooner than an election would take."""
+        """Whether this node applies all committed entries sooner than an election would take, apart from travel."""
+        election_s = self._node.config.timing.election_timeout_ms / 1000
+        travel_s = _ROUND_TRIPS_PER_READ * self._longest_round_trip_s
         try:
-            async with asyncio.timeout(self._node.config.timing.election_timeout_ms / 1000):
+            async with asyncio.timeout(election_s + travel_s):
                 await self._node.read_index()
         except (TimeoutError, MatchEngineError):
             return False
