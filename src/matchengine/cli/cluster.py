@@ -324,9 +324,10 @@ def _quorum_line(found: ClusterStatus) -> str:
     count = f"{voters} voter{'s' if voters != 1 else ''}"
     verb = "answers" if answering == 1 else "answer"
     but = f", {len(found.cut_off)} of them cut off from the leader" if found.cut_off else ""
-    if found.have_commits_stopped:
-        return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, but commits have stopped"
-    return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, so {found.may_fail} more may fail"
+    if found.stalled:
+        but += f", {len(found.stalled)} of them stalled"
+    outlook = "but commits have stopped" if found.have_commits_stopped else f"so {found.may_fail} more may fail"
+    return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, {outlook}"
 
 
 def _table(found: ClusterStatus) -> Table:

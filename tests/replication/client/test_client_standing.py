@@ -572,6 +572,13 @@ async def test_a_follower_that_applies_nothing_is_named(applied, idle_ms, transf
     assert not lines or lines[0].startswith(f"id-b:1: {words}")
 
 
+async def test_a_stalled_voter_is_no_reserve():
+    leader = ours(9, b"", "leader", earlier_commit_index=9)
+    stalled = ours(5, b"", apply_idle_ms=12_000)
+    found = await see(ScriptedAdmin({"a:1": [leader], "b:1": [ours(9, b"")], "c:1": [stalled]}), "a:1")
+    assert cluster._quorum_line(found) == "3 voters, quorum 2; 3 answer, 1 of them stalled, so 0 more may fail"
+
+
 class DistantAdmin(ScriptedAdmin):
     """The handshakes with each node take ``handshake_s``, and continue after a call has timed out."""
 

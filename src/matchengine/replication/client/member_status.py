@@ -214,9 +214,15 @@ class ClusterStatus:
         return [node for node in self.voters if node.answers and not (node.hears_leader and node.term == term)]
 
     @property
+    def stalled(self) -> list[MemberStatus]:
+        """The voters that follow the leader but make no progress, so that commits cannot rely on them."""
+        return [node for node in self.voters if node.apply_stall_ms and node not in self.cut_off]
+
+    @property
     def may_fail(self) -> int:
         """The number of voters that may still fail without stopping the cluster."""
-        return max(0, sum(node.answers for node in self.voters) - len(self.cut_off) - self.quorum)
+        reliable = sum(node.answers for node in self.voters) - len(self.cut_off) - len(self.stalled)
+        return max(0, reliable - self.quorum)
 
 
 def _compared(node: MemberStatus, own: StatusResponse | None, leader: StatusResponse) -> MemberStatus:
