@@ -25,12 +25,14 @@ class PostgresServer:
         self.programs, self.directory = programs, directory
         self.numbers = count(1)
         self.how = {"cwd": directory, "stdout": subprocess.DEVNULL}
+        self.as_user = []
         if os.getuid() == 0:  # it refuses to run as root
             nobody = pwd.getpwnam("nobody")
             os.chown(directory, nobody.pw_uid, nobody.pw_gid)
-            self.how |= {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+            # With user=, subprocess would fork, and gRPC's handlers of a fork can abort the child.
+            self.as_user = ["setpriv", f"--reuid={nobody.pw_uid}", f"--regid={nobody.pw_gid}", "--clear-groups"]
         options = ["--no-sync", "--no-locale", "--encoding=UTF8", "--auth=trust", "--username=exporter"]
-        subprocess.run([programs / "initdb", *options, "data"], check=True, **self.how)
+        subprocess.run([*self.as_user, programs / "initdb", *options, "data"], check=True, **self.how)
         (directory / "data" / "pg_hba.conf").write_text(f"local all {GUARDED} scram-sha-256\nlocal all all trust\n")
 
     def url(self, database):
@@ -45,7 +47,8 @@ class PostgresServer:
     def start(self):
         options = ["-D", "data", "-k", self.directory, "-p", "5432", "-c", "listen_addresses=", "-c", "fsync=off"]
         with (self.directory / "log").open("ab") as log:
-            self.process = subprocess.Popen([self.programs / "postgres", *options], stderr=log, **self.how)
+            command = [*self.as_user, self.programs / "postgres", *options]
+            self.process = subprocess.Popen(command, stderr=log, **self.how)
         while psycopg.pq.PGconn.ping(self.url("postgres").encode()) != psycopg.pq.Ping.OK:
             with suppress(subprocess.TimeoutExpired):
                 self.process.wait(0.05)
