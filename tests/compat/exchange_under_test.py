@@ -37,10 +37,10 @@ def must(done):
     return done
 
 
-def get(address, path, method="GET"):
+def get(address, path, method="GET", **headers):
     """Status and body of an answer over HTTP."""
     with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
-        connection.request(method, path)
+        connection.request(method, path, headers=headers)
         response = connection.getresponse()
         return response.status, response.read().decode()
 

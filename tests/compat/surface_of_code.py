@@ -12,7 +12,7 @@ import warnings
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
-from typing import get_args, get_type_hints
+from typing import get_args, get_type_hints, is_typeddict
 from unittest import mock
 
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
@@ -81,7 +81,8 @@ def signature(function):
         if each.kind is each.VAR_KEYWORD and str(each.annotation).startswith("Unpack"):
             # Only this annotation: others may name what is imported for type checkers alone.
             alone = SimpleNamespace(__annotations__={each.name: each.annotation})
-            facts += get_args(get_type_hints(alone, inspect.unwrap(function).__globals__)[each.name])[0].__annotations__
+            annotated = inspect.unwrap(function.__init__ if inspect.isclass(function) else function)
+            facts += get_args(get_type_hints(alone, annotated.__globals__)[each.name])[0].__annotations__
         elif each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
             facts.append("*" if each.kind is each.VAR_POSITIONAL else "**")
         else:
@@ -114,6 +115,8 @@ def python_names(places):
             names = sorted(set(members(value)))
             if issubclass(value, Exception):
                 yield place, [f"is a {base.__name__}" for base in value.__mro__[1:-2]]
+            elif is_typeddict(value):
+                yield place, [f"!{key}" for key in sorted(value.__required_keys__)]
             else:
                 yield place, signature(value) if names and not getattr(value, "_is_protocol", False) else []
             yield place, [f".{name}" for name in names]

@@ -28,6 +28,7 @@ LEVELS = {
     "0.6.0": Levels(7, 10),
     "0.7.0": Levels(7, 11),
     "0.8.0": Levels(7, 11),
+    "0.9.0": Levels(7, 12),
 }
 NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
 

@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import signal
 import subprocess
 import sys
 
@@ -100,6 +101,52 @@ def test_the_bank_and_its_teller(examples, tmp_path):
             exchange.start(name, program=[sys.executable, "bank.py"], stdout=reports)
         assert run(tmp_path / "teller.py").stdout == "alice has 1000 cents\n"
     assert "leads, and the bank holds" in (tmp_path / "reports").read_text()
+
+
+@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.9.0")), indirect=True)
+def test_the_ledger_in_sqlite(examples):
+    (address,) = free_addresses(1)
+    assert [run(examples / "sqlite_ledger.py", address).stdout for _ in range(2)] == ["100\n", "200\n"]
+
+
+#: The caller's token and the path of each request.  Bob pays 2.40 for four shares, and wins 4.00.
+BET_ON_RAIN = [
+    ("alice", "/me"),
+    ("bob", "/me"),
+    ("operator", "/deposits/wire-17?account=1&amount=100"),
+    ("operator", "/deposits/wire-52?account=2&amount=100"),
+    ("operator", "/markets/RAIN"),
+    ("alice", "/markets/RAIN/pairs/p1?quantity=10"),
+    ("alice", "/orders/a1?symbol=RAIN-YES&side=sell&quantity=10&price=0.60"),
+    ("bob", "/orders/b1?symbol=RAIN-YES&side=buy&quantity=4&price=0.60"),
+    ("operator", "/markets/RAIN/winner/YES"),
+]
+
+
+@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.9.0")), indirect=True)
+def test_the_marketplace(examples, tmp_path):
+    web, *nodes = free_addresses(4)
+    options = f"--port {ports_of([web])} --node-ports {ports_of(nodes)}"
+    with Exchange(tmp_path) as exchange:
+        market = exchange.start(options, program=[sys.executable, examples / "marketplace" / "run.py"])
+
+        def call(token, method, path):
+            responses = []
+
+            def is_answered():
+                responses.append(get(web, path, method, token=token))
+                return responses[-1][0] != 503  # a busy machine can cause that, and the request is safe to repeat
+
+            exchange.until(is_answered, market)
+            status, body = responses[-1]
+            assert status < 300, body
+            return body
+
+        for token, path in BET_ON_RAIN:
+            call(token, "PUT", path)
+        assert json.loads(call("bob", "GET", "/balances"))["USD"]["free"] == "101.60"
+        market.send_signal(signal.SIGINT)
+        assert market.wait(TIMEOUT_S) == 0
 
 
 def ports_of(addresses):

@@ -11,16 +11,22 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
+from git_history import RELEASES, program_at, releases_since
 from matchengine import BUY, SELL, ExchangeClient
 from matchengine.cluster.local import LocalCluster
+from tiers import nightly
 
 pytestmark = [pytest.mark.ci, pytest.mark.skipif(not shutil.which("go"), reason="Go is not installed")]
 
 
-@pytest.fixture
-def program(tmp_path):
+@pytest.fixture(params=["today", *nightly(releases_since("0.9.0"))])
+def program(request, tmp_path, tmp_path_factory):
+    """The program of a release, generated from its own protocol, has to keep working too."""
+    checkout = ROOT
+    if request.param in RELEASES:
+        checkout = program_at(RELEASES[request.param], tmp_path_factory, ".")
     for directory in ("proto", "examples/go_fills"):
-        shutil.copytree(ROOT / directory, tmp_path / directory)
+        shutil.copytree(checkout / directory, tmp_path / directory)
     plugins = str(tmp_path / "bin")
     path = os.pathsep.join([plugins, str(Path(sys.executable).parent), os.environ["PATH"]])
     environment = os.environ | {"GOBIN": plugins, "PATH": path}
