@@ -482,6 +482,26 @@ def test_thesis_3_10_a_transfer_is_never_stuck() -> None:
     assert bench.outcomes[5] == Refused(5, RefusalReason.TRANSFER_ABORTED)
 
 
+@pytest.mark.parametrize("round_trip", [0, 3, 8])
+def test_a_transfer_has_the_time_for_two_round_trips_to_its_target(round_trip: int) -> None:
+    """Otherwise a busy leader would accept commands again before a distant target could stand, at every attempt."""
+    bench = Bench().lead()
+    while not (heartbeats := [each for each in bench.take(AppendEntries, "n3") if each.is_heartbeat]):
+        bench.tick()
+    for _ in range(round_trip):
+        bench.tick()
+        bench.accept("n2")
+    bench.answer("n3", heartbeats[0], AppendEntriesResponse(heartbeats[0].term, 0, True))
+    bench.propose(TransferLeadership("n3"))
+    ticks = 0
+    while not bench.outcomes:
+        bench.tick()
+        bench.accept("n2")
+        ticks += 1
+    assert bench.outcomes[1] == Refused(1, RefusalReason.TRANSFER_TIMEOUT)
+    assert ticks == bench.raft.core.pace.election_timeout + 2 * round_trip
+
+
 def test_a_change_that_waits_outlasts_a_transfer() -> None:
     """It is not refused when the change before it is committed meanwhile."""
     bench = Bench().lead()

@@ -241,7 +241,7 @@ class Leadership:
             detail = f"{proposal.target} is not another voter" if proposal.target else "there is no other voter"
             self._core.outbox.refuse(key, RefusalReason.NO_TRANSFER_TARGET, detail)
             return
-        self.transfer = Transfer(self._core, key, target.server.id)
+        self.transfer = Transfer(self._core, key, target)
         self._need_all()
         self._go_on_with_transfer()
 
@@ -292,7 +292,7 @@ class Leadership:
         # Also if the append was refused: the follower was in our term, which is all that a read needs.
         progress.acked_round = max(progress.acked_round, request.round)
         if request.is_heartbeat:
-            progress.heartbeats -= 1
+            progress.round_trip = core.now - progress.heartbeats_sent_at.popleft()
         else:
             progress.returned(request, core.now)
             self._update_match(progress, request, response)
@@ -345,7 +345,7 @@ class Leadership:
         if isinstance(request, InstallSnapshot):
             self._fell_silent(progress, request)
         elif request.is_heartbeat:
-            progress.heartbeats -= 1
+            progress.heartbeats_sent_at.popleft()
         else:
             progress.returned(request, self._core.now)
             self._fell_silent(progress, request)

@@ -20,6 +20,7 @@ Every request that is sent removes the reason why it was due, and every wait has
 
 from __future__ import annotations
 
+from collections import deque
 from enum import IntEnum
 
 from matchengine.replication.raft.match_search import MatchSearch
@@ -51,7 +52,7 @@ class Progress:
         "failures",
         "grace_until",
         "heartbeat_at",
-        "heartbeats",
+        "heartbeats_sent_at",
         "inflight_bytes",
         "inflight_requests",
         "is_spare",
@@ -66,6 +67,7 @@ class Progress:
         "next",
         "outstanding",
         "retry_at",
+        "round_trip",
         "search",
         "sent_commit",
         "server",
@@ -108,9 +110,11 @@ class Progress:
         self.grace_until = now
         #: The newest read round that the follower has confirmed (see ``reads.py``).
         self.acked_round = 0
-        #: Heartbeats in flight, and when the next one is due.
-        self.heartbeats = 0
+        #: When each heartbeat in flight was sent, and when the next one is due.
+        self.heartbeats_sent_at: deque[int] = deque()
         self.heartbeat_at = now
+        #: How long the last answered heartbeat took.
+        self.round_trip = 0
         #: Failed attempts since the last success; the wait before ``retry_at`` doubles with each.
         self.failures = 0
         self.retry_at = now

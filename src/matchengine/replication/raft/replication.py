@@ -142,8 +142,8 @@ def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> No
 
 def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
     """Send an empty append: it keeps the follower from standing, and its answer confirms ``read_round``."""
-    if progress.heartbeats < MAX_HEARTBEATS:
-        progress.heartbeats += 1
+    if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS:
+        progress.heartbeats_sent_at.append(core.now)
         progress.heartbeat_at = core.now + core.ticks.heartbeat_interval
         core.outbox.send(progress.server, AppendEntries(core.term, session=progress.session, round=read_round))
 

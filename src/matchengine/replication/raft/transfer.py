@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.messages import TimeoutNow
 from matchengine.replication.raft.progress import Progress
-from matchengine.replication.raft.types import Index, ServerId
+from matchengine.replication.raft.types import Index
 
 
 class Transfer:
@@ -18,14 +18,15 @@ class Transfer:
 
     __slots__ = ("_asked_at", "_core", "deadline", "key", "target")
 
-    def __init__(self, core: Core, key: int, target: ServerId) -> None:
+    def __init__(self, core: Core, key: int, target: Progress) -> None:
         self._core = core
         #: When TimeoutNow was sent; -1 while it has to be sent.
         self._asked_at = -1
         self.key = key
-        self.target = target
+        self.target = target.server.id
         # About as long as an election takes; then clients are served again (thesis section 3.10).
-        self.deadline = core.now + core.pace.election_timeout
+        # A distant target needs one round trip to acknowledge the log, and another until its request for votes arrives.
+        self.deadline = core.now + core.pace.election_timeout + 2 * target.round_trip
 
     def go_on(self, progress: Progress, last_index: Index) -> None:
         """Send TimeoutNow once the target holds the whole log; again on the next tick if the call failed."""
@@ -40,7 +41,7 @@ class Transfer:
 
     @property
     def is_late(self) -> bool:
-        """Whether an election timeout has passed; proposals must not be refused any longer."""
+        """Whether the deadline has passed; proposals must not be refused any longer."""
         return self._core.now >= self.deadline
 
 
