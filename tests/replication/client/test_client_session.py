@@ -400,7 +400,24 @@ async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_r
         assert cluster.recorder.commands == [b"x"]
 
 
-async def test_a_command_alone_that_is_given_up_ends_the_session(memory_cluster):
+async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those_behind_it(memory_cluster):
+    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+        attempts = []
+
+        def give_up_and_lose_the_answer(_node, sequence):
+            attempts.append(sequence)
+            sending.cancel()
+            return "drop" if len(attempts) == 1 else None
+
+        cluster.fault = give_up_and_lose_the_answer
+        sending = asyncio.create_task(client.session.alone(alone(b"x")))
+        with pytest.raises(asyncio.CancelledError):
+            await sending
+        assert await client.apply(b"y") == b"did y"
+        assert cluster.recorder.commands == [b"x", b"y"]
+
+
+async def test_a_command_alone_that_is_given_up_and_stays_unanswered_ends_the_session(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
 
         def lose_the_answer(_node, _sequence):
@@ -409,7 +426,7 @@ async def test_a_command_alone_that_is_given_up_ends_the_session(memory_cluster)
             return "drop"
 
         cluster.fault = lose_the_answer
-        sending = asyncio.create_task(client.session.alone(alone(b"x")))
+        sending = asyncio.create_task(client.session.alone(alone(b"x"), timeout_s=0))
         with pytest.raises(asyncio.CancelledError):
             await sending
         with pytest.raises(UnknownOutcomeError, match="sequence 1 was given up"):

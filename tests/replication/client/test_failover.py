@@ -17,11 +17,12 @@ from matchengine.errors import (
     SessionRefusedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.command_queue import LoneCommand, MovedError
+from matchengine.replication.client.command_queue import TIMEOUT_S, LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened, SliceBounds
 from matchengine.replication.client.failover import KEEP_ALIVE_S, SessionDriver
 from matchengine.replication.client.leader_search import LeaderSearch
 from matchengine.replication.sessions import SessionStatus
+from matchengine.util.link_timeout import SLOW_LINK_BYTES_PER_S
 
 OK, UNKNOWN = SessionStatus.OK, SessionStatus.UNKNOWN_SESSION
 LEADS = NodeStatus(True, "a")
@@ -346,6 +347,60 @@ def test_a_silent_node_that_still_leads_is_waited_for_a_while(
     assert len(cluster.streams) == 1
     cluster.passes(ATTEMPT_S)
     assert cluster.streams[0].cancelled
+
+
+def silence_until_left(cluster: FakeCluster, driver: SessionDriver[bytes, str], successor: str = "a") -> float:
+    """For how long the stream may stay silent with all commands on it.  Returns with a new stream to ``successor``."""
+    while driver.commands.next_to_write() is not None:
+        pass
+    silent_s = 0.0
+    while not cluster.streams[-1].cancelled:
+        cluster.polls.clear()
+        cluster.passes(ATTEMPT_S)
+        silent_s += ATTEMPT_S
+    cluster.passes(ATTEMPT_S / 10)
+    cluster.tell(successor, LEADS)
+    return silent_s
+
+
+def answer_after(cluster: FakeCluster, driver: SessionDriver[bytes, str], *gaps_s: float) -> None:
+    """Send one command for each gap, and answer each so long after the one before."""
+    while len(driver.commands) < len(gaps_s):
+        driver.add(b"", "timed")
+    while driver.commands.next_to_write() is not None:
+        pass
+    for gap_s in gaps_s:
+        cluster.passes(gap_s)
+        driver.take(cluster.streams[-1], driver.commands.acknowledged + 1, OK, "done")
+    cluster.passes(ATTEMPT_S)
+
+
+@pytest.mark.parametrize(("commands", "transfer_s"), [(1, 1), (4, 4), (64, 16)])
+def test_commands_get_the_time_for_their_bytes_up_to_one_append(
+    cluster: FakeCluster, conversing: SessionDriver[bytes, str], commands: int, transfer_s: int
+) -> None:
+    for _ in range(commands):
+        conversing.add(bytes(SLOW_LINK_BYTES_PER_S), "large")
+    assert silence_until_left(cluster, conversing) == TIMEOUT_S + transfer_s
+
+
+def test_a_leader_gets_twice_the_time_with_each_stream_and_its_successor_does_not(
+    cluster: FakeCluster, conversing: SessionDriver[bytes, str]
+) -> None:
+    send(conversing, "one")
+    waits_s = [silence_until_left(cluster, conversing, successor) for successor in "aabb"]
+    assert waits_s == [TIMEOUT_S, 2 * TIMEOUT_S, 4 * TIMEOUT_S, TIMEOUT_S]
+
+
+@pytest.mark.parametrize(("gaps_s", "factor"), [((0,), 1), ((8,), 2), ((8, 1, 1), 2)])
+def test_a_leader_keeps_its_longer_time_until_it_answers_quickly(
+    cluster: FakeCluster, conversing: SessionDriver[bytes, str], gaps_s: tuple[int, ...], factor: int
+) -> None:
+    send(conversing, "one")
+    silence_until_left(cluster, conversing)
+    answer_after(cluster, conversing, *gaps_s)
+    send(conversing, "two")
+    assert silence_until_left(cluster, conversing) == factor * TIMEOUT_S
 
 
 def test_a_silent_node_is_left_when_nobody_leads(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:

@@ -184,7 +184,7 @@ async def hanging_call(client):
         is_called.set()
         await asyncio.Future()
 
-    task = asyncio.create_task(client.session.alone(hang))
+    task = asyncio.create_task(client.session.alone(hang, timeout_s=0))
     await is_called.wait()
     return task
 

@@ -54,6 +54,10 @@ class MachineWire:
             position=position,
         )
 
+    def command_bytes(self, command: bytes) -> int:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        return len(command)
+
     def size(self, response: pb.ApplyResponse) -> int:
         """See :class:`matchengine.replication.client.session.Wire`."""
         return len(response.answer)

@@ -8,7 +8,7 @@ that was reached, because all nodes have the same bytes.  There is no IO and no 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sized
+from collections.abc import Callable, Sized
 from enum import Enum
 from itertools import islice
 from typing import Final, Generic, NamedTuple, TypeVar
@@ -23,14 +23,16 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.sessions import SessionStatus
+from matchengine.util.link_timeout import LinkTimeout
 
 C = TypeVar("C")
 T = TypeVar("T")
 S = TypeVar("S", bound=Sized)
 
-#: Time for a node that still reports to be the leader to make progress, in seconds.
+#: Time for a node that still reports to be the leader to make progress with small commands, in seconds.
 TIMEOUT_S: Final = 5.0
-
+#: The next answer waits for one message to the leader and one append to its followers, not for all that is in flight.
+_MAX_AWAITED_BYTES: Final = 1024 * 1024
 
 _ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN, SessionStatus.LATE)
 
@@ -84,6 +86,10 @@ class CommandQueue(Generic[C, T]):
     def in_flight(self) -> int:
         """The number of commands on the stream without an answer."""
         return self._written
+
+    def in_flight_bytes(self, size_of: Callable[[C], int]) -> int:
+        """The size of the commands on the stream without an answer."""
+        return sum(size_of(numbered.command) for numbered in islice(self._queue, self._written))
 
     def add(self, command: C, ticket: T) -> None:
         """Append a command."""
@@ -246,9 +252,14 @@ class LoneCommand(Generic[C, T]):
             self._commands.give_back(self.sequence)
             raise RefusedError(failure.text)
 
+    @property
+    def may_be_executed(self) -> bool:
+        """Whether a node may have the command."""
+        return self._may_be_logged or self._is_in_flight
+
     def take_back(self) -> bool:
         """Free the sequence when the caller stops waiting; False if a node may have the command."""
-        if self._may_be_logged or self._is_in_flight:
+        if self.may_be_executed:
             return False
         self._commands.give_back(self.sequence)
         return True
@@ -267,18 +278,41 @@ class Suspicion(Enum):
 
 
 class ProgressTimeout:
-    """Distinguishes a slow node from a dead one, by the progress of its stream every ``interval_s``."""
+    """Distinguishes a slow node from a dead one, by the progress of its stream every ``interval_s``.
 
-    def __init__(self, interval_s: float, progress: int) -> None:
+    ``link`` outlives the stream: a new stream repeats all commands, so with the same limit it would be left as well.
+    ``in_flight_bytes`` returns the size of the commands that have no answer.
+    """
+
+    def __init__(self, interval_s: float, progress: int, link: LinkTimeout, in_flight_bytes: Callable[[], int]) -> None:
         self._interval_s = interval_s
         self._progress = progress
+        self._link = link
+        self._in_flight_bytes = in_flight_bytes
         self._silent_s = 0.0
+        #: The progress at which the commands that are being timed will be answered, and how long they have waited.
+        self._awaited = progress
+        self._waited_s = 0.0
 
     def check(self, in_flight: int, progress: int) -> Suspicion:
         """The judgement after another interval; ``progress`` counts answers and slices."""
+        self._time_answers(in_flight, progress)
         if not in_flight or progress != self._progress:
             self._progress = progress
             self._silent_s = 0.0
             return Suspicion.NONE
         self._silent_s += self._interval_s
-        return Suspicion.GONE if self._silent_s >= TIMEOUT_S else Suspicion.SILENT
+        if self._silent_s < self._link.limit_s(min(self._in_flight_bytes(), _MAX_AWAITED_BYTES)):
+            return Suspicion.SILENT
+        self._link.expired()
+        return Suspicion.GONE
+
+    def _time_answers(self, in_flight: int, progress: int) -> None:
+        """Tell the link how long all commands in flight have taken.  Answers come in bursts, so a gap says little."""
+        if progress < self._awaited:
+            self._waited_s += self._interval_s
+            return
+        if progress != self._progress:
+            self._link.answered(self._waited_s + self._interval_s)
+        self._awaited = progress + in_flight
+        self._waited_s = 0.0

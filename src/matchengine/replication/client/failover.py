@@ -19,10 +19,12 @@ Each change of state begins an attempt, and callbacks of earlier attempts are ig
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from matchengine.errors import MatchEngineError, SessionRefusedError
 from matchengine.replication.client.command_queue import (
+    TIMEOUT_S,
     CommandQueue,
     MovedError,
     ProgressTimeout,
@@ -42,6 +44,7 @@ from matchengine.replication.client.contracts import (
 )
 from matchengine.replication.client.leader_search import LeaderSearch, pause_s
 from matchengine.replication.sessions import SessionStatus
+from matchengine.util.link_timeout import LinkTimeout
 
 C = TypeVar("C")
 T = TypeVar("T")
@@ -54,6 +57,7 @@ class SessionDriver(Generic[C, T]):
 
     ``leader`` is the address of the last known leader, ``streams`` the number of streams so far.  ``is_over`` after the
     end of the session.  It looks for the leader at ``addresses`` and at the ``members()`` that its owner has learned.
+    ``size_of`` returns the bytes of a command.
     """
 
     def __init__(
@@ -62,6 +66,7 @@ class SessionDriver(Generic[C, T]):
         cluster: SessionWorld,
         owner: SessionOwner[T],
         members: Callable[[], Sequence[str]] = tuple,
+        size_of: Callable[[Any], int] = len,
     ) -> None:
         self.commands: CommandQueue[C, T] = CommandQueue()
         self.leader = ""
@@ -69,6 +74,9 @@ class SessionDriver(Generic[C, T]):
         self._cluster = cluster
         self._owner = owner
         self._search = LeaderSearch(addresses, cluster, members=members)
+        self._size_of = size_of
+        #: How long ``leader`` may be silent.
+        self._link = LinkTimeout(TIMEOUT_S)
         self._stream: CommandStream | None = None
         self._progress_before_stream = 0
         #: The number of the current attempt; callbacks of earlier ones are ignored.
@@ -174,6 +182,8 @@ class SessionDriver(Generic[C, T]):
         self._cluster.later(pause_s(self._cluster.jitter()), search)
 
     def _found(self, address: str) -> None:
+        if address != self.leader:
+            self._link = LinkTimeout(TIMEOUT_S)
         self.leader = address
         if self.commands.session_id:
             self._owner.session_opened()
@@ -213,7 +223,8 @@ class SessionDriver(Generic[C, T]):
         self._progress_before_stream = self.commands.progress
         self._stream = self._owner.open_stream(self.leader)
         self._stream.write()
-        self._start_watchdog(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress))
+        in_flight_bytes = partial(self.commands.in_flight_bytes, self._size_of)
+        self._start_watchdog(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress, self._link, in_flight_bytes))
 
     # --- silence ---------------------------------------------------------------------------
 

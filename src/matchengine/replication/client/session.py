@@ -8,7 +8,6 @@ the same sequences.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
@@ -85,6 +84,10 @@ class Wire(Protocol[C_contra, A_co]):
         """The request with one command; the answer will begin at ``position``."""
         ...
 
+    def command_bytes(self, command: C_contra) -> int:
+        """About how many bytes the command adds to a request."""
+        ...
+
     def size(self, response: Any) -> int:
         """The size of the response's part of the answer, in the units of positions."""
         ...
@@ -156,12 +159,16 @@ class ClientSession(Generic[C, A]):
         self.wire = wire
         self._new_stream = new_stream or GrpcStream
         self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
-        self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(nodes.given, self._calls, self, nodes.members)
+        self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
+            nodes.given, self._calls, self, nodes.members, wire.command_bytes
+        )
         self._nodes = nodes
         self._room = asyncio.Semaphore(window)
         self._window = window
         #: Held by the one that takes the whole window: two that take it bit by bit would wait for each other.
         self._takes_all = asyncio.Lock()
+        #: The task of the last command that was sent alone, which may outlive its caller.
+        self._lone_call: asyncio.Task[Any] | None = None
         self._failure: MatchEngineError | None = None
         #: Held by the one that opens it: another one, who asks meanwhile, would begin anew.
         self._opening = asyncio.Lock()
@@ -271,8 +278,11 @@ class ClientSession(Generic[C, A]):
             try:
                 return await self._calls.while_leading(leader, call(leader))
             except grpc.aio.AioRpcError as error:
-                if error.code() is grpc.StatusCode.UNAVAILABLE:
-                    self.driver.moved_from(leader, failure(error).hint)
+                hint = failure(error).hint
+                # The call may only have waited behind the stream's commands, which a new stream would all repeat.
+                is_stream_watched = hint == leader and self.in_flight > 0
+                if error.code() is grpc.StatusCode.UNAVAILABLE and not is_stream_watched:
+                    self.driver.moved_from(leader, hint)
                 raise
             except asyncio.CancelledError:
                 check_cancelled()  # otherwise gRPC has cancelled the call of a closed channel
@@ -377,27 +387,42 @@ class ClientSession(Generic[C, A]):
         self.driver.add(command, ticket)
         return future
 
-    async def alone(self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]]) -> R:
+    async def alone(
+        self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]], timeout_s: float = TIMEOUT_S
+    ) -> R:
         """Send one command by a call of its own, while nothing else is in flight.
 
-        ``call(channel, session id, sequence, acknowledged)`` is repeated until it is answered.  Giving up before that
-        ends the session if a node may have the command: the sequence's outcome is unknown, so none may follow it.
+        ``call(channel, session id, sequence, acknowledged)`` is repeated until it is answered.  No command may follow a
+        sequence whose outcome is unknown.  So if the caller gives up and a node may have the command, the session keeps
+        trying until ``timeout_s`` after the first call, and then ends.  The caller's time in the queue does not count.
         """
         self.require_open()
-        async with self._whole_window():
-            self._renew_or_raise()
-            lone = LoneCommand(self.driver.commands)
-            try:
-                return await self._until_answered(lone, call)
-            except RefusedError:
-                raise
-            except MatchEngineError as error:
+        loop = asyncio.get_running_loop()
+        await self._wait_until_alone()
+        lone = LoneCommand(self.driver.commands)
+        deadline_s = loop.time() + timeout_s
+        sending = loop.create_task(self._until_answered(lone, call))
+        self._lone_call = sending
+        sending.add_done_callback(partial(self._lone_ended, lone))
+        try:
+            await asyncio.wait([sending])
+        except asyncio.CancelledError:
+            if lone.may_be_executed:
+                loop.call_at(deadline_s, sending.cancel)
+            else:
+                sending.cancel()
+            raise
+        return sending.result()
+
+    def _lone_ended(self, lone: LoneCommand[C, Ticket[A]], sending: asyncio.Task[R]) -> None:
+        """End the session unless the next sequence may follow, and only then let other commands in."""
+        error = asyncio.CancelledError() if sending.cancelled() else sending.exception()
+        if isinstance(error, MatchEngineError):
+            if not isinstance(error, RefusedError):
                 self._end(error)
-                raise
-            except BaseException:
-                if not lone.take_back():
-                    self._end(lone.given_up())
-                raise
+        elif error is not None and not lone.take_back():
+            self._end(lone.given_up())
+        self._free_places(self._window)
 
     async def _until_answered(
         self,
@@ -504,18 +529,23 @@ class ClientSession(Generic[C, A]):
         self.driver.stop()
         self._calls.cancel()
 
-    @contextlib.asynccontextmanager
-    async def _whole_window(self) -> AsyncIterator[None]:
+    async def _wait_until_alone(self) -> None:
+        """Take the whole window, and wait for a leader."""
         async with self._takes_all:
             taken = 0
             try:
                 while taken < self._window:
                     await self._room.acquire()
                     taken += 1
-                yield
-            finally:
-                for _ in range(taken):
-                    self._room.release()
+                self._renew_or_raise()
+                await self._until_connected()
+            except BaseException:
+                self._free_places(taken)
+                raise
+
+    def _free_places(self, count: int) -> None:
+        for _ in range(count):
+            self._room.release()
 
 
 def _allows_renewal(ending: MatchEngineError) -> bool:

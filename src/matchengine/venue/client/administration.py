@@ -419,7 +419,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         try:
             async with asyncio.timeout(self.timeout_s):
-                return await self.session.alone(call)
+                return await self.session.alone(call, self.timeout_s)
         except TimeoutError:
             raise self._no_answer(is_sent=is_sent, hint=timeout_hint) from None
 

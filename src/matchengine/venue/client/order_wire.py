@@ -103,6 +103,15 @@ class OrderWire:
         else:
             (request.deadline,) = deadlines_ns
 
+    def command_bytes(self, command: Batch) -> int:
+        """See :class:`matchengine.replication.client.session.Wire`."""
+        batch = command.batch if isinstance(command, TimedBatch) else command
+        if isinstance(batch, bytes):
+            return len(batch)
+        if isinstance(batch, pb.SubmitRequest):
+            return batch.ByteSize()
+        return sum(each.ByteSize() for each in batch)
+
     def size(self, response: pb.SubmitResponse) -> int:
         """Bytes, or reports."""
         return len(response.packed) or len(response.reports) or count_full_reports(response.full_reports.full)
