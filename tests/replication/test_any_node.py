@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import aclosing
 
+import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Cluster, Words
 from tests.replication.auth.conftest import authority_module, certificates  # noqa: F401 - fixtures
@@ -122,6 +123,17 @@ async def test_a_command_that_may_have_been_executed_is_neither_doubled_nor_deni
     with pytest.raises(raised):
         await until_answered(attempt, TIMEOUT_S, has_id=has_id)
     assert not left
+
+
+@pytest.mark.ci
+async def test_a_node_that_forwards_is_connected_to_the_next_leader_in_advance(tmp_path):
+    async with Cluster(tmp_path, "abc") as cluster:
+        nodes = await cluster.start()
+        leader = await cluster.leader()
+        follower, other = (node for node in nodes if node is not leader)
+        await follower.apply("a", request_id="x", forward=True)
+        channel = follower._forwarder._channels.get(other.config.address)
+        await until(lambda: channel.get_state() is grpc.ChannelConnectivity.READY)
 
 
 async def test_a_node_without_a_leader_gives_up(tmp_path, monkeypatch):

@@ -11,8 +11,7 @@ from async_waiting import until
 from matchengine.client import Client
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client import channel_pool, failover
-from matchengine.replication.transport import connection_check
-from matchengine.replication.transport import renewed_channel
+from matchengine.replication.transport import connection_check, renewed_channel
 from matchengine.testing import Venue
 from matchengine.venue.client import subscription
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
@@ -182,6 +181,24 @@ async def test_a_call_in_flight_survives_the_replacement_of_its_slow_connection(
         proxy.release()
         await reading
         await until_closed(slow)
+
+
+async def test_a_connection_whose_calls_are_answered_stays_although_its_probe_waits(memory_cluster, behind_proxy):
+    async with memory_cluster(1) as cluster, behind_proxy(cluster.nodes[0].address) as (proxy, address):
+        channels = channel_pool.Channels()
+        await channels.status(address, TIMEOUT_S)
+        first = channels.get(address).newest
+        proxy.hold()
+        proxy.holds_new = True
+        channels.doubt(address)
+        # This stands for a call that was ahead of the probe on a slow link.
+        async with channels.on_live_connection(address):
+            await until(lambda: len(proxy.connections) == 2)
+        proxy.connections[-1].flows.set()
+        (check,) = channels._checks.values()
+        await check._task
+        assert channels.get(address).newest is first
+        await channels.close()
 
 
 @pytest.mark.parametrize("is_paused", [False, True])

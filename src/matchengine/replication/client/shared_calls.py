@@ -6,7 +6,9 @@ be sent, without the commands that were given up: after a long outage, their req
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from copy import copy
 from math import inf
 from typing import Final, Generic, TypeVar
@@ -20,15 +22,19 @@ from matchengine.v1 import machine_pb2 as pb
 
 Q = TypeVar("Q", pb.ExecuteRequest, pb.ForwardRequest)
 
-#: Keeps a full batch at 1 MiB.
-_BYTES_PER_ROOM: Final = 8 * 1024
+#: A call is answered whole or not at all, so on a slow link a large one would time out however often it is repeated.
+_MAX_CALL_BYTES: Final = 64 * 1024
+_BYTES_PER_ROOM: Final = _MAX_CALL_BYTES // MAX_BATCH_COMMANDS
+#: A call waits on the link behind the others, and cannot be taken back there.  A slow link carries this much in 6 s.
+MAX_IN_FLIGHT_BYTES: Final = 384 * 1024
 
 
 class _Caller(Call[bytes], Generic[Q]):
-    __slots__ = ("request",)
+    __slots__ = ("request", "size_bytes")
 
     def __init__(self, request: Q) -> None:
-        super().__init__(inf, room=1 + request.ByteSize() // _BYTES_PER_ROOM)
+        self.size_bytes: int = request.ByteSize()
+        super().__init__(inf, room=1 + self.size_bytes // _BYTES_PER_ROOM)
         self.request: Q = request
 
 
@@ -38,6 +44,10 @@ class SharedCalls(Generic[Q]):
     def __init__(self, call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]]) -> None:
         self._call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]] = call
         self._gathering: Gathering[_Caller[Q]] = Gathering(self._send, max_room=MAX_BATCH_COMMANDS)
+        self._in_flight_bytes = 0
+        #: Held by the call that is next to be sent.
+        self._turn = asyncio.Lock()
+        self._has_call_ended = asyncio.Event()
 
     async def execute(self, request: Q) -> bytes:
         """The machine's answer to one attempt at a command."""
@@ -56,7 +66,8 @@ class SharedCalls(Generic[Q]):
             request.further.extend([caller.request for caller in sent[1:]])
             return request
 
-        response = await self._call(make_request)
+        async with self._on_link(sum(caller.size_bytes for caller in callers)):
+            response = await self._call(make_request)
         results = response.results or [pb.ExecuteResult(answer=response.answer)]
         for caller, result in zip(sent, results, strict=False):
             if result.code:
@@ -64,3 +75,17 @@ class SharedCalls(Generic[Q]):
             else:
                 caller.succeed(result.answer)
         return sent[len(results) :]
+
+    @asynccontextmanager
+    async def _on_link(self, size_bytes: int) -> AsyncIterator[None]:
+        """Wait until the calls in flight leave room for one of this size."""
+        async with self._turn:
+            while self._in_flight_bytes and self._in_flight_bytes + size_bytes > MAX_IN_FLIGHT_BYTES:
+                self._has_call_ended.clear()
+                await self._has_call_ended.wait()
+        self._in_flight_bytes += size_bytes
+        try:
+            yield
+        finally:
+            self._in_flight_bytes -= size_bytes
+            self._has_call_ended.set()

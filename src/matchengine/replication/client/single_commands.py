@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from math import inf
 from typing import Final
 
 import grpc
@@ -36,15 +37,24 @@ _ERRORS: Final[dict[FailureReason | None, type[MatchEngineError]]] = {
 }
 
 
-async def until_answered(attempt: Callable[[], Awaitable[bytes]], timeout_s: float, *, has_id: bool) -> bytes:
-    """The answer of ``attempt()``, which is repeated for ``timeout_s`` while that is safe and may help."""
+async def until_answered(
+    attempt: Callable[[], Awaitable[bytes]],
+    timeout_s: float,
+    *,
+    has_id: bool,
+    last_answer_s: Callable[[], float] = lambda: -inf,
+) -> bytes:
+    """The answer of ``attempt()``, which is repeated for ``timeout_s`` while that is safe and may help.
+
+    ``last_answer_s`` returns when the command's queue has last moved.  An attempt may wait for ``timeout_s`` from then.
+    """
     deadline_s = asyncio.get_running_loop().time() + timeout_s
     check_cancelled = cancellation_check()
     may_be_executed = False
     pause_factor = 1
     while True:
         try:
-            return await _by(deadline_s, attempt())
+            return await _by(lambda: max(deadline_s, last_answer_s() + timeout_s), attempt())
         except (InvalidArgumentError, TooLargeError):
             raise
         except MatchEngineError as error:
@@ -61,12 +71,27 @@ async def until_answered(attempt: Callable[[], Awaitable[bytes]], timeout_s: flo
         pause_factor = min(2 * pause_factor, _MAX_PAUSE_FACTOR)
 
 
-async def _by(deadline_s: float, answer: Awaitable[bytes]) -> bytes:
+async def _by(deadline_s: Callable[[], float], answer: Awaitable[bytes]) -> bytes:
+    """The answer, unless it comes after a deadline that may be postponed meanwhile."""
+    loop = asyncio.get_running_loop()
+    limit = asyncio.timeout(None)
+    timer: asyncio.TimerHandle
+
+    def check() -> None:
+        nonlocal timer
+        if deadline_s() > loop.time():
+            timer = loop.call_at(deadline_s(), check)
+        else:
+            limit.reschedule(0)
+
+    timer = loop.call_at(deadline_s(), check)
     try:
-        async with asyncio.timeout_at(deadline_s):
+        async with limit:
             return await answer
     except TimeoutError:
         raise UnknownOutcomeError("no leader has answered in time; the command may still take effect") from None
+    finally:
+        timer.cancel()
 
 
 def error_of(error: grpc.aio.AioRpcError) -> MatchEngineError:

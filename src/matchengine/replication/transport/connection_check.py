@@ -43,6 +43,8 @@ class ConnectionCheck:
         self._on_replaced = on_replaced
         self._is_doubted = False
         self._is_closed = False
+        #: Whether a call has been answered during this check.  On a slow link, the probe waits behind such calls.
+        self._has_served = False
         self._task: asyncio.Task[None] | None = None
         self._waits: set[asyncio.Timeout] = set()
 
@@ -55,11 +57,12 @@ class ConnectionCheck:
 
     @asynccontextmanager
     async def until_replaced(self) -> AsyncIterator[None]:
-        """End the block with TimeoutError when the connection is replaced."""
+        """End the block with TimeoutError when the connection is replaced.  Its normal end counts as a response."""
         async with asyncio.timeout(None) as limit:
             self._waits.add(limit)
             try:
                 yield
+                self._has_served |= limit in self._waits
             finally:
                 self._waits.discard(limit)
 
@@ -82,6 +85,7 @@ class ConnectionCheck:
     async def _check(self) -> bool:
         """Return whether the node has answered on either connection."""
         self._is_doubted = False
+        self._has_served = False
         probe = asyncio.create_task(_is_answered(self._channel.newest))
         try:
             await asyncio.wait([probe], timeout=_SILENT_S)
@@ -102,6 +106,8 @@ class ConnectionCheck:
                 await asyncio.wait([old_probe], timeout=_GRACE_S)
             if old_probe.done():
                 return old_probe.result()
+            if self._has_served:
+                return True
             if is_node_alive:
                 self._replace(spare)
             return is_node_alive
