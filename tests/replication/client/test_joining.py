@@ -119,6 +119,42 @@ async def test_a_node_that_is_slower_than_the_clients_is_removed_again(monkeypat
     assert cluster.changes == [ADDED, REMOVED]
 
 
+def with_rounds(rounds_s):
+    """A cluster whose new node needs these times for its rounds, and the attempt to add that node."""
+    now_s = 0.0
+    left = iter(rounds_s)
+
+    def end_round():
+        nonlocal now_s
+        now_s += next(left)
+        return following(9)
+
+    cluster = Cluster(b=[end_round])
+    attempt = Joining(cluster, "a:1", "b", "b:1")
+    attempt._clock = lambda: now_s
+    return cluster, attempt.join()
+
+
+@pytest.mark.parametrize(
+    "rounds_s",
+    [
+        pytest.param([*range(60, 0, -2), 0.5], id="gains slowly"),
+        pytest.param([90, 1.5, *[2, 4] * 5], id="keeps pace behind a lossy link"),
+    ],
+)
+async def test_a_node_that_does_not_fall_behind_gets_its_vote(rounds_s):
+    cluster, attempt = with_rounds(rounds_s)
+    await attempt
+    assert cluster.changes == [ADDED, PROMOTED]
+
+
+async def test_a_node_that_falls_behind_again_is_removed():
+    cluster, attempt = with_rounds([90, 20, *range(2, 13)])
+    with pytest.raises(RefusedError, match="more slowly than clients add them"):
+        await attempt
+    assert cluster.changes == [ADDED, REMOVED]
+
+
 async def test_a_member_without_a_vote_stays_one(monkeypatch):
     monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(Server(id="b", address="b:1", suffrage=Server.NONVOTER), b=[following(0, "never")])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from math import inf
 from typing import Final
 
 import grpc
@@ -22,8 +23,10 @@ TIMEOUT_S: Final = 15.0
 #: In each round the node has to reach the last committed entry of its start.  After a short one it misses only what was
 #: committed in that time.
 SHORT_ROUND_S: Final = 1.0
-#: More rounds would not help a node that is slower than the cluster's clients (thesis, section 4.2.1).
+#: So many rounds in a row may be no shorter than an earlier one.  More would not help (thesis, section 4.2.1).
 MAX_ROUNDS: Final = 10
+#: The best of the last few rounds counts, because a lost packet lengthens a single one.
+_LAST_ROUNDS: Final = 3
 _PAUSE_S: Final = 0.05
 _PROGRESS_EVERY_S: Final = 1.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
@@ -76,12 +79,23 @@ class Joining:
             raise
 
     async def _catch_up(self) -> None:
-        for _ in range(MAX_ROUNDS):
+        """Wait until the node is as close to the leader as its link allows; RefusedError if it falls behind."""
+        shortest_s = inf
+        rounds_since: list[float] = []
+        while len(rounds_since) < MAX_ROUNDS:
             target, began = await self._committed(), self._clock()
             await self._reach(target)
-            if self._clock() - began < SHORT_ROUND_S:
+            round_s = self._clock() - began
+            if round_s < SHORT_ROUND_S:
                 return
-        raise RefusedError(f"{self._id} does not catch up: it executes entries more slowly than clients add them")
+            rounds_since.append(round_s)
+            if round_s < shortest_s:
+                shortest_s = round_s
+                rounds_since.clear()
+        # Behind a long or lossy link, no round is short.  But unlike those of a slow node, the rounds do not grow.
+        keeps_pace = min(rounds_since[-_LAST_ROUNDS:]) < shortest_s + SHORT_ROUND_S
+        if not keeps_pace:
+            raise RefusedError(f"{self._id} does not catch up: it executes entries more slowly than clients add them")
 
     async def _reach(self, target: int) -> None:
         """Wait until the node has executed the entry ``target``."""
