@@ -47,6 +47,16 @@ async def test_a_call_without_its_request_is_ended(node, monkeypatch, has_ended)
         assert await call.details() == f"request: {expected}"
 
 
+@pytest.mark.ci
+async def test_a_call_with_a_deadline_also_gets_the_time_for_a_large_request(node, monkeypatch):
+    monkeypatch.setattr(guard, "_REQUEST_S", 0.01)
+    async with service_channel(node.config.address) as channel:
+        patient = channel.stream_unary(STATUS)(timeout=1000)
+        assert await channel.stream_unary(STATUS)().code() is grpc.StatusCode.DEADLINE_EXCEEDED
+        await patient.write(b"")
+        assert await patient.code() is grpc.StatusCode.OK
+
+
 async def test_a_compressed_request_is_refused(node):
     async with service_channel(node.config.address) as channel:
         with pytest.raises(grpc.aio.AioRpcError, match="Compression algorithm 'gzip' is disabled"):

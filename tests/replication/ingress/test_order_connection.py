@@ -480,6 +480,16 @@ def test_a_connection_may_be_silent_as_long_as_its_session_is_open(bench):
     assert bench.is_finished
 
 
+def test_a_client_that_waits_for_its_session_is_not_idle():
+    bench = Bench()
+    watchdog = ConnectionWatchdog(bench.connection, 0.0)
+    bench.send(Open("slow"))
+    assert watchdog.check(2 * MAX_IDLE_S, 0, has_open_session=False) == ""
+    bench.settle(0, SessionReply(7, SessionStatus.OK))
+    assert bench.connection.session_id == 7
+    assert not bench.is_finished
+
+
 def test_a_client_that_does_not_read_is_dropped_and_a_slow_one_is_not(bench):
     watchdog = ConnectionWatchdog(bench.connection, 0.0)
     for now in range(100):

@@ -65,3 +65,33 @@ async def test_a_client_that_reads_nothing_loses_its_backup(exchange_node, monke
     made = Backups(exchange_node)
     with pytest.raises(BusyError, match="took no data"):
         await made.send(lambda _: asyncio.Event().wait())
+
+
+@pytest.fixture
+def large_backups(exchange_node, monkeypatch):
+    """Backups whose file is one chunk of 1 MiB."""
+    monkeypatch.setattr(backups, "backup_chunks", lambda *_: iter([bytes(2**20)]))
+    return Backups(exchange_node)
+
+
+async def test_a_large_chunk_is_sent_in_parts(large_backups):
+    sizes = []
+
+    async def take(part):
+        sizes.append(len(part))
+
+    await large_backups.send(take)
+    assert sizes == [2**18] * 4
+
+
+async def test_a_client_gets_time_for_the_parts_that_are_still_on_the_link(large_backups, monkeypatch):
+    monkeypatch.setattr(backups, "TAKE_S", 0)
+    taken = []
+
+    async def take_the_first_at_once(part):
+        if taken:
+            await asyncio.sleep(0.001)
+        taken.append(part)
+
+    await large_backups.send(take_the_first_at_once)
+    assert len(taken) == 4

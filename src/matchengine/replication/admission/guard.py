@@ -28,6 +28,7 @@ from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.auth.method_roles import LeastRole, least_role, roles_for
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
+from matchengine.util.link_timeout import transfer_s
 
 FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
 
@@ -36,6 +37,9 @@ _CALLER_KEY: Final = "matchengine-caller"
 
 #: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
 _REQUEST_S: Final = 10.0
+#: gRPC does not show a request until it is whole.  So a call that has a deadline of its own, which ends it if its
+#: caller has gone, also gets the time for the largest request.
+_TRANSFER_S: Final = transfer_s(4 * 1024 * 1024)
 
 
 class OwnService(grpc.ServiceRpcHandler):
@@ -104,8 +108,8 @@ class Guard:
         self._limits = limits
         self._calls = calls
         self._services: dict[str, _GuardedService] = {}
-        #: The calls that wait for their request and have no timer yet, with their deadlines.
-        self._untimed: dict[asyncio.Timeout, float] = {}
+        #: The calls that wait for their request and have no timer yet, with the times at which they began.
+        self._untimed: dict[asyncio.Timeout, tuple[CallContext, float]] = {}
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
         """The same service, with the check before each of its methods."""
@@ -171,13 +175,14 @@ class Guard:
             return
         code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
         limit = asyncio.timeout(None)
-        self._untimed[limit] = asyncio.get_running_loop().time() + _REQUEST_S
+        self._untimed[limit] = (call.context, asyncio.get_running_loop().time())
         self._backlog.begin(call)
         try:
             async with limit:
                 call.request = await call.context.read()
         except TimeoutError:
-            code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
+            code = grpc.StatusCode.DEADLINE_EXCEEDED
+            text = f"request: it has not arrived within {_time_for_request_s(call.context):g} s"
         finally:
             self._untimed.pop(limit, None)
             self._backlog.end(call)
@@ -192,8 +197,8 @@ class Guard:
         while True:
             await asyncio.sleep(_REQUEST_S / 2)
             while self._untimed:
-                limit, deadline_s = self._untimed.popitem()
-                limit.reschedule(deadline_s)
+                limit, (context, began_s) = self._untimed.popitem()
+                limit.reschedule(began_s + _time_for_request_s(context))
 
     async def _authorize(self, call: _Call, method: str, least: LeastRole) -> None:
         """End the call if the role of its caller does not suffice."""
@@ -242,6 +247,11 @@ class _Call:
         self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.
         self.counted_bytes: int | None = None
+
+
+def _time_for_request_s(context: CallContext) -> float:
+    has_deadline = context.time_remaining() is not None
+    return _REQUEST_S + _TRANSFER_S if has_deadline else _REQUEST_S
 
 
 def _connection(context: CallContext) -> str:

@@ -199,6 +199,11 @@ class OrderConnection:
             self._read()
 
     @property
+    def is_changing_session(self) -> bool:
+        """Whether the client waits for the node to open, resume or close a session."""
+        return self._is_changing
+
+    @property
     def _must_wait(self) -> bool:
         return (
             self._is_changing
@@ -369,7 +374,7 @@ class ConnectionWatchdog:
                 self._ended_at_s = now_s
             is_late = now_s - self._ended_at_s >= MAX_FAREWELL_S
             return f"its client has not closed it within {MAX_FAREWELL_S:g} s of its end" if is_late else ""
-        if has_open_session:
+        if has_open_session or self._connection.is_changing_session:
             self._used_at_s = now_s
         elif now_s - self._used_at_s >= MAX_IDLE_S:
             self._connection.fail(IdleConnectionError(f"no session was open for {MAX_IDLE_S:g} s"))

@@ -13,12 +13,16 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import UnsupportedError
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import BackupHeader, backup_chunks
+from matchengine.replication.transport.grpc_endpoints import WINDOW_BYTES
+from matchengine.util.link_timeout import transfer_s
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
 
 #: The copy of the state takes memory until it is sent, so a client that reads nothing loses it after this time.
 TAKE_S: Final = 30.0
+#: Both ends time each part, and a machine's chunks may have any size.
+_PART_BYTES: Final = 256 * 1024
 
 
 class Backups:
@@ -39,9 +43,12 @@ class Backups:
         self._is_busy = True
         try:
             await self._node.read_index()
-            chunks = await self._begin()
-            while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
-                await _send(chunk, send)
+            parts = _parts(await self._begin())
+            sent_bytes = 0
+            while (part := await asyncio.to_thread(next, parts, None)) is not None:
+                # gRPC takes a whole window in advance, and then nothing until much of it has crossed the link.
+                await _send(part, send, TAKE_S + transfer_s(min(sent_bytes, WINDOW_BYTES)))
+                sent_bytes += len(part)
         finally:
             self._is_busy = False
 
@@ -70,9 +77,15 @@ def _copy(machine: SessionMachine) -> Callable[[], tuple[Iterator[bytes], bytes,
     return lambda: (state, state_hash(), levels)
 
 
-async def _send(chunk: bytes, send: Callable[[bytes], Awaitable[None]]) -> None:
+def _parts(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    for chunk in chunks:
+        for start in range(0, len(chunk), _PART_BYTES):
+            yield chunk[start : start + _PART_BYTES]
+
+
+async def _send(part: bytes, send: Callable[[bytes], Awaitable[None]], timeout_s: float) -> None:
     try:
-        async with asyncio.timeout(TAKE_S):
-            await send(chunk)
+        async with asyncio.timeout(timeout_s):
+            await send(part)
     except TimeoutError:
-        raise BusyError(f"the backup was given up: the client took no data for {TAKE_S:.0f} s") from None
+        raise BusyError(f"the backup was given up: the client took no data for {timeout_s:.0f} s") from None
