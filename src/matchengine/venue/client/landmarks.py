@@ -20,7 +20,6 @@ from typing import Any, Final, TypeVar
 import grpc
 import msgspec
 
-from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub
 from matchengine.v1.journal_pb2 import BatchesRequest, Paging, TradePage, TradeQuery
@@ -30,7 +29,7 @@ from matchengine.venue.client.feed_batches import TradeBatch
 
 T = TypeVar("T")
 
-#: The longest wait for a response that the node may have to read from a slow disk.
+#: The longest wait for a response, which may need a slow disk or a distant leader.  Callers leave a dead node sooner.
 _RESPONSE_S: Final = 12
 #: The answers about an instrument that was delisted.
 _UNANSWERABLE: Final = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.FAILED_PRECONDITION)
@@ -58,7 +57,7 @@ NO_LANDMARK: Final = Landmark()
 async def has_batches(channel: grpc.aio.Channel, request: BatchesRequest, last: Landmark) -> bool | None:
     """Whether the log is as a drop copy that continues with ``request`` has received it."""
     end = await _if_known(
-        MarketDataStub(channel).Instruments(pb.InstrumentsRequest(index_only=True), timeout=ATTEMPT_S)
+        MarketDataStub(channel).Instruments(pb.InstrumentsRequest(index_only=True), timeout=_RESPONSE_S)
     )
     if end is not None and end.index < request.after:
         return False
@@ -87,7 +86,7 @@ async def has_reports(
 ) -> bool | None:
     """Whether the reports of an account are as they were received, up to the sequence ``position``."""
     orders = pb.OpenOrdersRequest(account=account, trader=trader, after_order_id=2**64 - 1)
-    if (await MarketDataStub(channel).OpenOrders(orders, timeout=ATTEMPT_S)).sequence < position:
+    if (await MarketDataStub(channel).OpenOrders(orders, timeout=_RESPONSE_S)).sequence < position:
         return False
     if not last.time:
         return True
@@ -164,7 +163,7 @@ async def has_book_changes(channel: grpc.aio.Channel, symbol: str, position: int
         async for response in responses:
             if response.whole:
                 # Either the node lacks these changes, or none of its changes begins at that sequence.
-                status = await journal_status(JournalStub(channel))
+                status = await journal_status(JournalStub(channel), _RESPONSE_S)
                 return False if status.is_on_disk and not status.complete_since else None
             if remaining <= len(response.updates):
                 return _checksum(response.updates[remaining - 1]) == last.checksum
@@ -179,7 +178,9 @@ def _checksum(update: pb.BookUpdate) -> int:
 
 
 async def _end_of_book(channel: grpc.aio.Channel, symbol: str) -> int | None:
-    depth = await _if_known(MarketDataStub(channel).Depth(pb.DepthRequest(symbol=symbol, levels=1), timeout=ATTEMPT_S))
+    depth = await _if_known(
+        MarketDataStub(channel).Depth(pb.DepthRequest(symbol=symbol, levels=1), timeout=_RESPONSE_S)
+    )
     return None if depth is None else int(depth.sequence)
 
 
