@@ -10,6 +10,7 @@ from planted_futures import FUTURES
 from planted_grouped import GROUPED
 from planted_journal import JOURNAL
 from planted_known import KNOWN
+from planted_links import LINKS
 from planted_market import MARKET
 from planted_money import MONEY
 from planted_node import NODE
@@ -22,7 +23,7 @@ from matchengine.testing.simulator.invariants import CLEAR_STOP, PROGRESS, UNEXP
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *READS, *REQUESTS)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *READS, *REQUESTS, *LINKS)
 #: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
 BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,

@@ -10,6 +10,7 @@ from matchengine.replication.raft.types import ServerId, Suffrage
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.host import End, SimulatedHost
+from matchengine.testing.simulator.links import WideArea
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.world import World
 
@@ -49,6 +50,7 @@ class Fault(StrEnum):
     AMBUSH = "ambush"
     SUCCESSION = "succession"
     REFOUND = "refound"
+    WIDE_AREA = "wide-area"
 
 
 #: A founder that comes back with an empty disk, and founds a cluster once more, is more than a cluster survives.
@@ -56,6 +58,10 @@ ALL: Final = tuple(kind for kind in Fault if kind is not Fault.REFOUND)
 _ENDS: Final = tuple(End)
 #: A start that finds files of an older version makes about this many calls to the disk.
 _STARTING_CALLS: Final = 28
+#: The delay in one direction.
+_WIDE_AREA_DELAYS_US: Final = (15 * MS, 40 * MS, 75 * MS, 150 * MS)
+#: Simulated appends have kilobytes where real ones have a megabyte, so most rates are lower than real ones too.
+_WIDE_AREA_BYTES_PER_S: Final = (8 * 1024, 8 * 1024, 32 * 1024, 640 * 1024)
 
 
 class Faults:
@@ -96,10 +102,11 @@ class Faults:
             Fault.HELD: self._held,
             Fault.SLOW_DISK: self._slow_disk,
             Fault.REFOUND: world.operator.refound,
+            Fault.WIDE_AREA: self._wide_area,
         }
 
     def end_all(self) -> None:
-        """End all faults."""
+        """End all faults but a wide area."""
         world = self._world
         world.traps.clear()
         world.network.weather.calm()
@@ -240,6 +247,15 @@ class Faults:
             weather.slow[pair] = factor
             self._later(chance.skewed(500 * MS, 8 * SECOND), weather.speed_up, pair)
         return f"{one} - {other} takes {factor} times as long"
+
+    def _wide_area(self, chance: Chance) -> str:
+        names = list(self._world.hosts)
+        main_site = chance.sample(names, chance.choice((1, 1, 2, max(1, len(names) - 1))))
+        delay_us = chance.choice(_WIDE_AREA_DELAYS_US)
+        bytes_per_s = chance.choice(_WIDE_AREA_BYTES_PER_S)
+        self._world.network.wide_area = WideArea(delay_us, bytes_per_s, frozenset(main_site))
+        links = f"round trips of {2 * delay_us // MS} ms and {bytes_per_s // 1024} KiB/s"
+        return f"{links}, except within the site of {', '.join(sorted(main_site))}"
 
     def _broken_stream(self, chance: Chance) -> str:
         world = self._world

@@ -1,12 +1,21 @@
-"""The machines of a simulation, and the state of the links between them: cut, slow, lossy or duplicating."""
+"""The machines of a simulation, and the state of the links between them: cut, slow, long, lossy or duplicating."""
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import SimulatedHost
+from matchengine.testing.simulator.timeline import SECOND
+
+
+class WideArea(NamedTuple):
+    """The delay and rate of each link between two nodes, in each direction, unless both are at the ``main_site``."""
+
+    delay_us: int
+    bytes_per_s: int
+    main_site: frozenset[ServerId]
 
 
 class Links:
@@ -15,6 +24,8 @@ class Links:
     def __init__(self, context: Context) -> None:
         self.context = context
         self.weather = Weather()
+        #: Unlike the weather, it outlasts the other faults.
+        self.wide_area: WideArea | None = None
         self.hosts: dict[ServerId, SimulatedHost] = {}
         self._by_address: dict[str, SimulatedHost] = {}
         self._breaks = context.stream("breaks")
@@ -50,7 +61,25 @@ class Links:
             delay *= weather.slow.get((source, target), 1)
         if weather.held:
             delay = max(delay, weather.held.get((source, target), 0) - self.context.timeline.now)
-        return delay
+        return delay + self.distance_us(source, target)
+
+    def distance_us(self, source: str, target: str) -> int:
+        """The part of the latency that is due to a wide area."""
+        area = self._area_between(source, target)
+        return 0 if area is None else area.delay_us
+
+    def transfer_us(self, source: str, target: str, size_bytes: int) -> int:
+        """For how long a message of this size occupies the link."""
+        area = self._area_between(source, target)
+        return 0 if area is None else size_bytes * SECOND // area.bytes_per_s
+
+    def _area_between(self, source: str, target: str) -> WideArea | None:
+        area = self.wide_area
+        if area is None:
+            return None
+        are_nodes = source in self.hosts and target in self.hosts
+        are_neighbours = source in area.main_site and target in area.main_site
+        return area if are_nodes and not are_neighbours else None
 
     def breaks_snapshot(self) -> bool:
         """Whether the stream of a snapshot breaks at this piece."""

@@ -16,6 +16,8 @@ from matchengine.testing.simulator.world import World
 
 #: Some seeds have a fault every few milliseconds, others one in several seconds.
 _GAPS_US: Final = (100 * MS, 400 * MS, 1500 * MS, 4000 * MS)
+#: A wide area comes in this many of as many seeds as there are kinds of faults; with few kinds, in every seed.
+_WIDE_AREA_SEEDS: Final = 5
 _THEMES: Final = (
     (),
     (Fault.AMBUSH, Fault.KILL, Fault.PARTITION, Fault.PAUSE),
@@ -33,6 +35,9 @@ class Schedule:
         self._world = world
         self._keep = keep
         self._active = True
+        has_wide_area = Fault.WIDE_AREA in kinds and world.stream("wide area").happens(_WIDE_AREA_SEEDS / len(kinds))
+        # A wide area lasts, so it comes once, and first.
+        kinds = [kind for kind in kinds if kind is not Fault.WIDE_AREA]
         chance = world.stream("schedule")
         gap = chance.choice(_GAPS_US)
         self._gap = world.fault_gap_us or gap
@@ -51,10 +56,15 @@ class Schedule:
         #: What has happened: number, moment, description.
         self.log: list[tuple[int, int, str]] = []
         self._number = 0
-        if self._kinds:
+        if has_wide_area:
+            self._number += 1
+            world.timeline.after(0, self._strike, self._number, Fault.WIDE_AREA)
+        else:
             self._next()
 
     def _next(self) -> None:
+        if not self._kinds:
+            return
         self._number += 1
         number, kind = self._number, self._chance.choice(self._kinds)
         gap = self._chance.skewed(self._gap // 8, 3 * self._gap)
@@ -73,7 +83,7 @@ class Schedule:
             self._world.note(WORLD, f"#{number} {kind}: {text}")
 
     def stop(self) -> None:
-        """Cause no more faults, and end those that last."""
+        """Cause no more faults, and end those that last, except a wide area."""
         self._active = False
         self._faults.are_on = False
         self._faults.end_all()

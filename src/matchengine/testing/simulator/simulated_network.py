@@ -3,13 +3,17 @@
 A call ends with an answer, with a refused connection, or by its deadline, which is checked with every tick of the
 caller, as coarse as the caller's own clock.  Appends of one pair go through one stream: they keep their order
 (unless reordering is among the faults) and end together when the stream breaks.
+
+Deadlines are fixed, so calls fail sooner and more often than with the real transport, which Raft has to bear.  In a
+wide area, the timeout decides whether anything arrives at all.  There a call has the timeout of the real transport, and
+gets a deadline only when it is lost: TCP loses nothing without breaking the connection.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.errors import StoppedError, StorageError
 from matchengine.replication.contracts.storage import SnapshotSink
@@ -23,12 +27,13 @@ from matchengine.replication.raft.messages import (
     Response,
     TimeoutNow,
 )
-from matchengine.replication.raft.pace import WIDEST
+from matchengine.replication.raft.pace import latest_answer_s
 from matchengine.replication.raft.settings import Timing
 from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.transport import wire
 from matchengine.testing.simulator.context import Context, Moment
+from matchengine.testing.simulator.distant_connection import DistantConnection
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.links import Links
 from matchengine.testing.simulator.services import Reply, SimulatedServices
@@ -77,23 +82,49 @@ class SimulatedStream:
 class SimulatedCall:
     """A request in flight, on the caller's side."""
 
-    __slots__ = ("deadline", "number", "outcome", "request", "sender", "settled", "stream", "to")
+    __slots__ = (
+        "connection",
+        "deadline",
+        "is_withdrawn",
+        "kind",
+        "leaves_at",
+        "number",
+        "outcome",
+        "request",
+        "sender",
+        "sent_us",
+        "settled",
+        "size_bytes",
+        "stream",
+        "to",
+    )
 
     def __init__(
-        self, sender: SimulatedProcess, to: Server, request: Request, outcome: ReplyHandler, deadline: int, number: int
+        self, sender: SimulatedProcess, to: Server, request: Request, outcome: ReplyHandler, number: int
     ) -> None:
         self.sender = sender
         self.to = to
         self.request = request
         self.outcome = outcome
-        self.deadline = deadline
         self.number = number
+        is_append = isinstance(request, AppendEntries) and not request.is_heartbeat
+        self.kind: type = SimulatedStream if is_append else type(request)
+        self.sent_us = sender.clock_us
+        self.deadline = 0
         self.stream = 0
         self.settled = False
+        #: Only in a wide area, like the attributes after it.
+        self.connection: DistantConnection | None = None
+        self.size_bytes = 0
+        #: When the request's last byte leaves the caller.
+        self.leaves_at = 0
+        self.is_withdrawn = False
 
     def answered(self, data: bytes) -> None:
         """The response has arrived."""
         if not self.settled:
+            if self.connection is not None:
+                self.connection.answered(self, self.sender.clock_us)
             self.settled = True
             try:
                 response = wire.decode_response(self.to.id, self.request, _RESPONSES[type(self.request)](data))
@@ -115,6 +146,11 @@ class SimulatedCall:
         if not self.settled:
             self.settled = True
             self.outcome.unanswered()
+
+    def abort(self) -> None:
+        """See :class:`matchengine.testing.simulator.distant_connection.TimedCall`."""
+        self.is_withdrawn = self.sender.context.timeline.now < self.leaves_at
+        self.unanswered()
 
 
 class Inbound:
@@ -151,7 +187,15 @@ class Inbound:
         self._transfer.begin()
 
 
-_Calls: TypeAlias = tuple[deque[SimulatedCall], ...]
+class _Caller:
+    """The calls in flight of one process."""
+
+    def __init__(self, process: SimulatedProcess) -> None:
+        self.process = process
+        #: Those with a deadline, by their classes of deadlines.
+        self.calls = tuple(deque[SimulatedCall]() for _ in range(_CALL_CLASSES))
+        #: Those in a wide area, by peer and kind.
+        self.connections: dict[tuple[ServerId, type], DistantConnection] = {}
 
 
 class SimulatedNetwork(Links):
@@ -160,8 +204,8 @@ class SimulatedNetwork(Links):
     def __init__(self, context: Context, observer: ProcessObserver) -> None:
         super().__init__(context)
         self._observer = observer
-        #: The calls in flight of the newest process of each server, by their classes of deadlines.
-        self._calls: dict[ServerId, tuple[SimulatedProcess, _Calls]] = {}
+        #: The newest process of each server.
+        self._callers: dict[ServerId, _Caller] = {}
         #: Numbers the append stream of each pair.
         self._streams: dict[tuple[str, str], int] = {}
         self._arrivals: dict[tuple[str, str], int] = {}
@@ -178,24 +222,53 @@ class SimulatedNetwork(Links):
     def send(self, sender: SimulatedProcess, to: Server, request: Request, outcome: ReplyHandler) -> None:
         """Call a peer."""
         context, source, target = self.context, sender.id, to.id
-        kind = type(request)
-        is_stream = kind is AppendEntries and not request.is_heartbeat  # type: ignore[union-attr]
-        timeout, place = self._deadlines[SimulatedStream if is_stream else kind]
         self.requests += 1
-        call = SimulatedCall(sender, to, request, outcome, sender.clock_us + timeout, self.requests)
+        call = SimulatedCall(sender, to, request, outcome, self.requests)
         self._observer.sent(sender, request)
-        self._calls_of(sender)[place].append(call)
-        data = _ENCODERS[kind](sender.header, request).SerializeToString()
-        if is_stream:
+        data = _ENCODERS[type(request)](sender.header, request).SerializeToString()
+        if call.kind is SimulatedStream:
             call.stream = self._streams.get((source, target), 0)
         if context.trace.on:
             context.note(source, f"-> {target} {brief(request)}")
+        if call.kind is not InstallSnapshot and self.distance_us(source, target):
+            self._enqueue(call, data)
+        else:
+            self._set_deadline(call)
+            self._leave(call, data)
+
+    def _set_deadline(self, call: SimulatedCall) -> None:
+        timeout, place = self._deadlines[call.kind]
+        caller = self._caller(call.sender)
+        call.deadline = call.sender.clock_us + timeout
+        caller.calls[place].append(call)
+
+    def _enqueue(self, call: SimulatedCall, data: bytes) -> None:
+        """Let a request wait for its share of a link in a wide area."""
+        timeline, target = self.context.timeline, call.to.id
+        connections = self._caller(call.sender).connections
+        if (target, call.kind) not in connections:
+            silence_s = _silence_s(self.context.timing, call.kind)
+            connections[target, call.kind] = DistantConnection(silence_s)
+        call.connection = connections[target, call.kind]
+        call.size_bytes = len(data)
+        call.leaves_at = call.connection.add(call, timeline.now, self.transfer_us(call.sender.id, target, len(data)))
+        timeline.at(call.leaves_at, self._leave, call, data)
+
+    def _lose(self, call: SimulatedCall) -> None:
+        if not call.deadline and not call.sender.ended:
+            self._set_deadline(call)
+
+    def _leave(self, call: SimulatedCall, data: bytes) -> None:
+        if call.is_withdrawn or call.sender.ended:
+            return
+        context, source, target = self.context, call.sender.id, call.to.id
         if self._is_lost(source, target):
-            if kind is InstallSnapshot:
-                context.timeline.after(_BROKEN_US, sender.enter, call.unanswered)
+            self._lose(call)
+            if call.kind is InstallSnapshot:
+                context.timeline.after(_BROKEN_US, call.sender.enter, call.unanswered)
             return
         delay = self.latency(source, target)
-        if is_stream and not self.weather.reordering:
+        if call.kind is SimulatedStream and not self.weather.reordering:
             delay = self._in_order(source, target, delay)
         context.timeline.after(delay, self._arrive, call, data)
         if self.weather.duplication and self._chance.happens(self.weather.duplication):
@@ -220,6 +293,8 @@ class SimulatedNetwork(Links):
                 self._return(call, target, call.unanswered)
             elif type(call.request) is InstallSnapshot:  # the process sends nothing more, and the connection breaks
                 self.context.timeline.after(_BROKEN_US, call.sender.enter, call.unanswered)
+            else:
+                self._lose(call)
             return
         if type(call.request) is InstallSnapshot:
             self.context.timeline.after(_PROBE_US, self._probe, call, host.process, 0)
@@ -264,23 +339,27 @@ class SimulatedNetwork(Links):
     def _return(self, call: SimulatedCall, source: str, action: Callable[..., None], *args: object) -> None:
         target = call.sender.id
         if self._is_lost(source, target):
+            self._lose(call)
             if type(call.request) is InstallSnapshot and not call.settled:  # sent again below us
                 self.context.timeline.after(_PROBE_US, self._return, call, source, action, *args)
         else:
             self.context.timeline.after(self.latency(source, target), call.sender.enter, action, *args)
 
     def expire(self, sender: SimulatedProcess) -> None:
-        """Fail the calls that have reached their deadline."""
+        """Fail the calls that have reached their deadline or their timeout."""
         now = sender.clock_us
-        for calls in self._calls_of(sender):
+        caller = self._caller(sender)
+        for calls in caller.calls:
             while calls and (calls[0].settled or calls[0].deadline <= now):
                 calls.popleft().unanswered()
+        for connection in tuple(caller.connections.values()):
+            connection.expire(now)
 
-    def _calls_of(self, sender: SimulatedProcess) -> _Calls:
-        known = self._calls.get(sender.id)
-        if known is None or known[0] is not sender:
-            known = self._calls[sender.id] = (sender, tuple(deque() for _ in range(_CALL_CLASSES)))
-        return known[1]
+    def _caller(self, process: SimulatedProcess) -> _Caller:
+        caller = self._callers.get(process.id)
+        if caller is None or caller.process is not process:
+            caller = self._callers[process.id] = _Caller(process)
+        return caller
 
     def break_streams(self, source: str, target: str) -> None:
         """Break the append stream of this pair on both sides: everything in flight in it is lost."""
@@ -289,7 +368,11 @@ class SimulatedNetwork(Links):
         process = host.process if host is not None else None
         if process is None:
             return
-        broken = [c for c in self._calls_of(process)[_STREAM] if c.to.id == target and not c.settled]
+        caller = self._caller(process)
+        connection = caller.connections.get((target, SimulatedStream))
+        if connection is not None:
+            self.context.timeline.after(0, process.enter, connection.abort)
+        broken = [c for c in caller.calls[_STREAM] if c.to.id == target and not c.settled]
         for call in broken:
             self.context.timeline.after(0, process.enter, call.unanswered)
 
@@ -365,7 +448,10 @@ class SnapshotTransfer:
         elif not links.reaches(source, target):
             self._stall()
         elif self._left:
-            self._after(links.latency(source, target), self._write, self._left.popleft())
+            piece = self._left.popleft()
+            # The pieces follow each other without waiting for answers, so the distance counts only once, at the end.
+            gap_us = links.latency(source, target) - links.distance_us(source, target)
+            self._after(gap_us + links.transfer_us(source, target, len(piece)), self._write, piece)
         else:
             self._after(links.latency(source, target), self._commit)
 
@@ -421,7 +507,7 @@ class SnapshotTransfer:
 def deadlines(timing: Timing) -> dict[type, tuple[int, int]]:
     """What each kind of call may take in microseconds, and the number of its class of deadlines."""
     election = timing.election_timeout_ms * MS
-    late = max(SECOND, WIDEST * election)
+    late = round(latest_answer_s(timing) * SECOND)
     return {
         RequestVote: (late, 0),
         RequestPreVote: (late, 0),
@@ -430,6 +516,12 @@ def deadlines(timing: Timing) -> dict[type, tuple[int, int]]:
         AppendEntries: (2 * timing.heartbeat_timeout_ms * MS, 3),
         TimeoutNow: (election, 4),
     }
+
+
+def _silence_s(timing: Timing, kind: type) -> float:
+    """The first timeout of the real transport for a small call of this kind."""
+    is_heartbeat = kind is AppendEntries
+    return 2 * timing.heartbeat_timeout_ms / 1000 if is_heartbeat else latest_answer_s(timing)
 
 
 def brief(request: Request) -> str:

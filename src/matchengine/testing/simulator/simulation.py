@@ -33,6 +33,7 @@ from matchengine.testing.simulator.invariants import (
     InvariantError,
 )
 from matchengine.testing.simulator.journal_rules import have_the_same
+from matchengine.testing.simulator.links import WideArea
 from matchengine.testing.simulator.node_rules import held_by
 from matchengine.testing.simulator.oracle import digest
 from matchengine.testing.simulator.schedule import Schedule
@@ -46,6 +47,8 @@ from matchengine.util import system
 
 #: Within this time after the last fault everything has to work again, in microseconds.
 RECOVERY_US: Final = 60 * SECOND
+#: How often a cluster has to advance on the links of a wide area.  At first, it may only finish what was in flight.
+_WIDE_AREA_ROUNDS: Final = 3
 #: Members that come no further in this time stand still.
 _STALL_US: Final = 10 * SECOND
 #: Within this time an operator gets an answer in a cluster at rest.
@@ -151,7 +154,45 @@ class _Simulation:
         schedule.stop()
         world.note(WORLD, "the faults are over")
         world.sleeps = False
+        if (area := world.network.wide_area) is not None:
+            for _ in range(_WIDE_AREA_ROUNDS):
+                self._advance_in(area)
+            world.note(WORLD, "the links are short and fast again")
+            world.network.wide_area = None
         self._recover()
+
+    def _advance_in(self, area: WideArea) -> None:
+        """Check that a client gets another answer, and that every member applies another entry, on slow links."""
+        world, timeline = self._world, self._world.timeline
+        running = [host.process for host in world.hosts.values() if host.process is not None]
+        applied = {process.id: process.replica.applied for process in running}
+        answered = sum(client.answered for client in world.clients)
+        backlog_end = max((process.core.log.last_index for process in running), default=0)
+        snapshots = [process.core.log.snapshot for process in running]
+        snapshot_bytes = max((snapshot.size for snapshot in snapshots if snapshot is not None), default=0)
+        # One snapshot may be outdated when it arrives, and be followed by a second one.
+        patience_us = RECOVERY_US + 2 * snapshot_bytes * SECOND // area.bytes_per_s
+
+        def complaint(members: list[SimulatedProcess]) -> str:
+            if all(self._is_cut_off(client) for client in world.clients):
+                return ""
+            if not members or sum(client.answered for client in world.clients) == answered:
+                return "no client gets an answer"
+            stuck = [process.id for process in members if process.replica.applied <= applied.get(process.id, 0)]
+            return f"{stuck[0]} applies nothing" if stuck else ""
+
+        most_copied = 0
+        bound = timeline.now + patience_us
+        while text := complaint(members := self._members()):
+            # Commits may wait for a follower that gets its backlog one entry at a time.  That is slow, but not stuck.
+            copied = sum(min(process.core.log.last_index, backlog_end) for process in members)
+            if copied > most_copied:
+                most_copied = copied
+                bound = timeline.now + patience_us
+            if timeline.now > bound:
+                world.fail(PROGRESS, f"{text} on slow links, for {patience_us // SECOND} s")
+                return
+            timeline.step()
 
     def _recover(self) -> None:
         """Check that new commands are answered, and that all members agree."""
