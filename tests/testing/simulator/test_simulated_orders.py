@@ -18,6 +18,7 @@ from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator import back_office
 from matchengine.testing.simulator.chance import Chance
+from matchengine.testing.simulator.faults import ALL, Fault
 from matchengine.testing.simulator.market_operator import TradedInstrument, is_administrator, trader_of
 from matchengine.testing.simulator.simulated_orders import random_batch
 from matchengine.testing.simulator.simulation import Plan, run
@@ -71,8 +72,10 @@ def test_orders_with_assets_have_conditions() -> None:
 @pytest.mark.ci
 def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
     counts: Counter[str] = Counter()
+    # In a wide area, too little happens within these steps.
+    faults = tuple(kind for kind in ALL if kind is not Fault.WIDE_AREA)
     for seed in range(1, 4):
-        counts.update(run(Plan(seed, steps=8000, nodes=3)).counts)
+        counts.update(run(Plan(seed, steps=8000, nodes=3, faults=faults)).counts)
     assert counts["spans followed"] > 20 * (1 + counts["gaps in feeds"])
     assert counts["instruments followed to their end"] >= 3
     assert counts["instruments: change"] >= 2
