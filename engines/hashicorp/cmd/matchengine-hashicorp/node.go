@@ -67,19 +67,40 @@ func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOptio
 	if err := finishInstall(kept); err != nil {
 		return nil, err
 	}
-	check := newPeerCheck()
-	options := slices.Concat(reconnecting(), check.dialOptions(), forBatches(), dial)
-	peers := transport.New(raft.ServerAddress(s.address), append(options, sendKeepAlives()))
-	guard := newInstallGuard(peers.Transport(), kept.logs)
+	entries := newConnections(s, dial)
+	control := newConnections(s, dial)
+	guard := newInstallGuard(splitTransport{entries.calls(), control.calls()}, kept.logs)
 	r, err := raft.NewRaft(configure(s), machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}
-	check.raft.Store(r)
+	entries.start(raft.ServerID(s.raftID), r)
+	control.start(raft.ServerID(s.raftID), r)
 	go guard.relay(r)
-	standby := &standbyConnections{ownID: raft.ServerID(s.raftID), peers: guard.peerTransport}
+	return &node{r, entries.manager}, nil
+}
+
+// connections are one connection to each peer.
+type connections struct {
+	manager *transport.Manager
+	check   *peerCheck
+}
+
+func newConnections(s settings, dial []grpc.DialOption) connections {
+	check := newPeerCheck()
+	options := slices.Concat(reconnecting(), check.dialOptions(), forBatches(), dial)
+	return connections{transport.New(raft.ServerAddress(s.address), append(options, sendKeepAlives())), check}
+}
+
+func (c connections) calls() peerTransport {
+	return c.manager.Transport().(peerTransport)
+}
+
+// start begins what needs Raft's list of members.
+func (c connections) start(ownID raft.ServerID, r *raft.Raft) {
+	c.check.raft.Store(r)
+	standby := &standbyConnections{ownID: ownID, peers: c.calls()}
 	go standby.keep(r)
-	return &node{r, peers}, nil
 }
 
 func configure(s settings) *raft.Config {
