@@ -1,4 +1,4 @@
-"""The compressed form of the responses that carry a journal to another node, a backup or an audit.
+"""The compressed form of the responses that carry a journal to another node, or to a client.
 
 gRPC's own compression is off at a node's port, because it would also apply to the requests of any client.  Here only
 responses are compressed, and their reader knows the size before it expands them.

@@ -26,6 +26,7 @@ from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.lag import NO_EVENTS, Lag
 from matchengine.venue.client.landmarks import Landmark, has_batches
 from matchengine.venue.journal.loops import loops
+from matchengine.venue.journal_compression import expanded
 from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import Assets, NamedAsset, ReportRow, full_rows
 
@@ -74,6 +75,18 @@ def translate_part(entries: LogEntries, records: bytes) -> list[ReportRow]:
     return full_rows(records, filter(None, map(entries.instruments.get, numbers)), entries.assets)
 
 
+class _ExpandingStream:
+    """A stream of batches that gives compressed responses in their plain form."""
+
+    def __init__(self, call: Any) -> None:
+        self._call = call
+        self.cancel = call.cancel
+
+    async def read(self) -> Any:
+        response = await self._call.read()
+        return response if response is grpc.aio.EOF else expanded(response)
+
+
 async def drop_copy(
     nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool, landmark: Landmark | None = None
 ) -> AsyncGenerator[LogEntries]:
@@ -85,7 +98,8 @@ async def drop_copy(
 
     def open_stream(stub: JournalStub, _after: int | None) -> Any:
         pending.clear()
-        return stub.Batches(request)
+        request.compressed = True
+        return _ExpandingStream(stub.Batches(request))
 
     def has_ended() -> bool:
         return request.HasField("until") and request.after >= request.until
