@@ -58,11 +58,10 @@ class LinkProbes:
         others = [server for server in configuration.servers if server.id != self._node.config.id]
         for removed in self._samples.keys() - {server.id for server in others}:
             del self._samples[removed]
-        probes = [self._measure(server) for server in others]
         # On the other backend, entries travel on the connections of the Go process.
-        if self._node.config.engine == BackendName.MATCHENGINE:
-            probes += [self._probe(server, self._node.links.to(server).bulk) for server in others]
-        await asyncio.gather(*probes)
+        with_bulk = others if self._node.config.engine == BackendName.MATCHENGINE else []
+        bulk_probes = [self._probe(server, self._node.links.to(server).bulk) for server in with_bulk]
+        await asyncio.gather(*map(self._measure, others), *bulk_probes)
 
     async def _measure(self, server: Server) -> None:
         channel = self._node.links.to(server).urgent
