@@ -17,7 +17,6 @@ import msgspec
 import pytest
 from running_nodes import (
     SOURCES,
-    TIMEOUT_S,
     RunningNode,
     acme_client,
     certificates_for,
@@ -61,6 +60,7 @@ LEVELS = {
     "0.6.0": Levels(7, 10),
     "0.7.0": Levels(7, 11),
     "0.8.0": Levels(7, 11),
+    "0.9.0": Levels(7, 12),
 }
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
@@ -80,7 +80,7 @@ class Feature(msgspec.Struct, frozen=True):
 def channel_to(cluster, address, name):
     """A channel that shows the certificate with this name."""
     tls = tls_of(cluster, name)
-    return service_channel(address, TlsDirectory(tls) if tls else None, connect_s=TIMEOUT_S)
+    return service_channel(address, TlsDirectory(tls) if tls else None)
 
 
 async def level_is_told(cluster, _channel):
@@ -641,10 +641,11 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
 @pytest.mark.parametrize(
     ("release", "order"),
     [
+        ("0.9.0", "leader first"),
         # The last release from which the upgrade raises the level.
         ("0.8.0", "leader last"),
-        ("0.6.0", "leader first"),
-        *nightly([("0.8.0", "leader first"), ("0.7.0", "leader last")]),
+        *nightly([("0.9.0", "leader last"), ("0.8.0", "leader first")]),
+        *nightly([("0.7.0", "leader last"), ("0.6.0", "leader first")]),
         *nightly(zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"]))),
     ],
 )
