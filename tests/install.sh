@@ -25,9 +25,10 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  the package's dependencies; they need root and micromamba
   guest          qemu, and a Debian with systemd that it boots for the test of power cuts; needs root and x86-64
   exchange-core  the Java engine for make bench
+  dnsmasq        Debian's name server, without its service, for the exchange on distant hosts; needs root
   valgrind       Debian's package, for the counts of make bench; needs root
 
-All but the first two and the last go into build/. Several names are installed side by side, so install system first.
+All but the first two and the last two go into build/. Several names are installed side by side, so install system first.
 END
 }
 
@@ -215,6 +216,7 @@ install() {
         wine) install_wine ;;
         qemu) install_qemu ;;
         guest) install_guest ;;
+        dnsmasq) command -v dnsmasq >/dev/null || apt_get install dnsmasq-base ;;
         valgrind) command -v valgrind >/dev/null || apt_get install valgrind ;;
         exchange-core)
             mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \

@@ -44,6 +44,7 @@ PARTS = {
     "power": Part("integration/test_power_cuts.py", ALONE, tools="guest"),
     "deployment": Part("integration export", WAITING, tools="go java nginx kubernetes"),
     "chaos": Part("tools/chaos", ALONE, tools="go java", targets="chaos"),
+    "network": Part("network", ALONE, tools="go dnsmasq"),
     "package": Part("docs house", COMPUTING, tools="go java prometheus valgrind", targets="lowest"),
     "library": Part(".", COMPUTING),
 }
