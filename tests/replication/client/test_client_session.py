@@ -20,6 +20,7 @@ from matchengine.errors import (
 from matchengine.replication.client import failover, reads_in_turn
 from matchengine.replication.client import grpc_calls as calls
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
@@ -431,6 +432,18 @@ async def test_a_command_alone_that_is_given_up_and_stays_unanswered_ends_the_se
             await sending
         with pytest.raises(UnknownOutcomeError, match="sequence 1 was given up"):
             await client.apply(b"y")
+
+
+@pytest.mark.parametrize("in_flight", [0, 1])
+async def test_a_call_whose_connection_is_replaced_ends_only_an_idle_stream(memory_cluster, monkeypatch, in_flight):
+    async def lose_the_connection(_leader):
+        raise TimeoutError  # as ConnectionCheck.until_replaced does
+
+    monkeypatch.setattr(CommandQueue, "in_flight", in_flight)
+    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+        with pytest.raises(grpc.aio.AioRpcError, match="does not answer"):
+            await client.session.call_leader(lose_the_connection)
+        assert client.session.driver.is_conversing == bool(in_flight)
 
 
 async def test_an_idle_session_is_kept_alive(memory_cluster, monkeypatch):

@@ -196,7 +196,7 @@ KNOWN = (
             (F.PAUSE, F.PARTITION), 3, 12000, habits=learning),
     Planted("a client numbers a command anew when it repeats it", "hashicorp/raft#128", "exactly once",
             replaced(CommandQueue, "stream_ended", renumber), ELECTIONS,
-            habits=like(hasty, burst=4, think_us=60 * MS), seed=15),
+            habits=like(hasty, burst=4, think_us=60 * MS), seed=27),
     Planted("a command sent alone that failed gives its number back", "", "acknowledged commands kept",
             replaced(LoneCommand, "failed", give_back_anyway), (F.KILL, F.PARTITION, F.LOSS), seed=17),
     Planted("a client waits for a node that is silent", "", "progress",
