@@ -126,6 +126,20 @@ async def test_a_lone_command_and_the_end_of_a_session_do_not_wait_on_a_dead_con
     assert "was not closed" not in caplog.text
 
 
+async def test_an_idle_client_replaces_each_forgotten_connection_before_it_needs_it(
+    memory_cluster, behind_proxy, monkeypatch
+):
+    monkeypatch.setattr(channel_pool, "_KEEP_IN_USE_S", 0.1)
+    async with memory_cluster(1) as cluster, behind_proxy(cluster.nodes[0].address) as (proxy, address):
+        channels = channel_pool.Channels()
+        await channels.status(address, TIMEOUT_S)
+        for _ in range(2):
+            forgotten = proxy.connections[-1]
+            proxy.hold()
+            await until_closed(forgotten)
+        await channels.close()
+
+
 async def test_reads_continue_on_a_new_connection(exchange_cluster, behind_proxy):
     async with (
         exchange_cluster(1) as cluster,

@@ -6,10 +6,11 @@ import asyncio
 import os
 import re
 import ssl
-from collections.abc import AsyncIterator, Iterator
+import weakref
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from math import inf
-from typing import TypeAlias, cast
+from typing import Final, TypeAlias, cast
 
 import grpc
 
@@ -30,6 +31,10 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 #: The directory of a client's certificate (``docs/guides/security.md``); if it is empty, connections are not encrypted.
 TlsPath: TypeAlias = str | os.PathLike[str]
+
+#: Open connections are probed this often.  A firewall would otherwise forget an idle one, such as one to a follower,
+#: and the client would first notice that during a failover.
+_KEEP_IN_USE_S: Final = 20.0
 
 #: The calls for a status that are in flight in this process, by event loop, certificate and address.
 _asking: dict[tuple[asyncio.AbstractEventLoop, str, str], asyncio.Future[StatusResponse | None]] = {}
@@ -86,6 +91,7 @@ class Channels:
         self._checks: dict[SharingChannel, ConnectionCheck] = {}
         #: The checks of TLS that are running, by address.
         self._explaining: dict[str, asyncio.Task[str]] = {}
+        self._next_probes: asyncio.TimerHandle | None = None
 
     def get(self, address: str) -> grpc.aio.Channel:
         """The channel to ``address``."""
@@ -115,6 +121,16 @@ class Channels:
         if address in self._channels:
             self._checks[self._channels[address]].doubt()
 
+    def _probe_later(self) -> None:
+        # The timer must not keep a client alive that its program has dropped without closing it.
+        probe = weakref.WeakMethod(self._probe_all)
+        self._next_probes = asyncio.get_running_loop().call_later(_KEEP_IN_USE_S, _call_if_alive, probe)
+
+    def _probe_all(self) -> None:
+        for address in self._channels:
+            self.doubt(address)
+        self._probe_later()
+
     @contextmanager
     def _doubting_if_slow(self, address: str, timeout_s: float) -> Iterator[None]:
         timer = asyncio.get_running_loop().call_later(min(timeout_s / 2, PROBE_S), self.doubt, address)
@@ -136,6 +152,8 @@ class Channels:
     async def status(self, address: str, timeout_s: float, *, state_hash: bool = False) -> StatusResponse:
         """The status of the node, which may be of any cluster; raises grpc.aio.AioRpcError if it does not answer."""
         stub = stub_on(self.get(address), ClusterStub)
+        if self._next_probes is None:
+            self._probe_later()
         with self._doubting_if_slow(address, timeout_s):
             status: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
         self._check_name(address, status)
@@ -239,9 +257,17 @@ class Channels:
 
     async def close(self) -> None:
         """Close all of them."""
+        if self._next_probes is not None:
+            self._next_probes.cancel()
+            self._next_probes = None
         for channel, check in [*self._checks.items()]:
             await check.close()
             await channel.close()
         self._channels.clear()
         self._by_name.clear()
         self._checks.clear()
+
+
+def _call_if_alive(reference: weakref.WeakMethod[Callable[[], None]]) -> None:
+    if (method := reference()) is not None:
+        method()
