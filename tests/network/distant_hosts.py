@@ -27,6 +27,9 @@ def address_of(node):
     return f"{host_name(node)}:{PORT}"
 
 
+ADDRESSES = [*map(address_of, FOUNDERS)]
+
+
 class DistantHosts:
     """One host for each node, one for the gateways, and this process's own for the clients and the name server."""
 
@@ -36,8 +39,6 @@ class DistantHosts:
         self.certificates = Certificates(directory / "certs")
         (self.gateway_host,) = network.gateways
         self.node_hosts = dict(zip((*FOUNDERS, NEWCOMER), network.hosts, strict=True))
-        #: Clients and gateways connect to a node only when they need it, so a name would need the name server then.
-        self.addresses = [f"{self.node_hosts[node].ip}:{PORT}" for node in FOUNDERS]
         #: Those that should be running, by name.
         self.processes = {}
         self._backend = backend
@@ -62,10 +63,10 @@ class DistantHosts:
             self._start_node(node, "--members", members)
 
     def start_newcomer(self):
-        self._start_node(NEWCOMER, "--join", ",".join(map(address_of, FOUNDERS)))
+        self._start_node(NEWCOMER, "--join", ",".join(ADDRESSES))
 
     def start_gateway(self, words):
-        self._start(words[0], self.gateway_host, [*PROGRAM, *words, "--addresses", ",".join(self.addresses)])
+        self._start(words[0], self.gateway_host, [*PROGRAM, *words, "--addresses", ",".join(ADDRESSES)])
 
     def power_off(self, node):
         """The host sends nothing more, so nobody is told that its connections have ended."""

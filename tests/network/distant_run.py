@@ -13,7 +13,7 @@ from pathlib import Path
 
 import grpc
 from buyers import PRICE, SYMBOL, DirectBuyer, FixBuyer, WebBuyer, longest_gap_s
-from distant_hosts import NEWCOMER, address_of, distant_hosts
+from distant_hosts import ADDRESSES, NEWCOMER, address_of, distant_hosts
 
 from async_waiting import until
 from matchengine.errors import MatchEngineError
@@ -58,7 +58,8 @@ class DistantRun:
                 await self._bursts.burst(BURST_ORDERS)
                 await self._trades("a burst")
 
-            lost = (await self._admin.status(await self._leader(), timeout_s=TIMEOUT_S)).id
+            leader = await self._leader()
+            lost = next(node for node in self._hosts.node_hosts if address_of(node) == leader)
             name_server.freeze()
             self._hosts.power_off(lost)
             await self._trades(f"the loss of the leader {lost} and the name server")
@@ -84,12 +85,12 @@ class DistantRun:
         self._steady["direct"] = DirectBuyer(await self._client(DIRECT))
         fix = [*fix_command("fix", ip, certificates), f"--session={sender_comp_id(FIX)}={FIX}"]
         web = web_command("web", ip, certificates, [WEB], hosts.directory)
-        await certificates.grant_all(hosts.addresses, TIMEOUT_S)
+        await certificates.grant_all(ADDRESSES, TIMEOUT_S)
         hosts.start_gateway(fix)
         hosts.start_gateway(web)
 
     async def _client(self, account, **settings):
-        client = ExchangeClient(self._hosts.addresses, account=account, tls=self._tls, **settings)
+        client = ExchangeClient(ADDRESSES, account=account, tls=self._tls, **settings)
         return await self._stack.enter_async_context(client)
 
     @asynccontextmanager
@@ -107,7 +108,7 @@ class DistantRun:
             await self._until(lambda each=buyer: len(each.acknowledged) >= goals[each], f"{route} trades after {step}")
 
     async def _leader(self):
-        return await LeaderFinder([*self._hosts.addresses, address_of(NEWCOMER)], self._channels).find(TIMEOUT_S)
+        return await LeaderFinder([*ADDRESSES, address_of(NEWCOMER)], self._channels).find(TIMEOUT_S)
 
     async def _has_joined(self):
         members = (await self._admin.configuration(await self._leader())).servers

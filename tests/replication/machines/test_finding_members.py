@@ -4,6 +4,7 @@ import asyncio
 import subprocess
 import sys
 import time
+from unittest.mock import Mock
 
 import pytest
 from library_nodes import TIMEOUT_S, Cluster, Words
@@ -102,7 +103,9 @@ def routes(monkeypatch):
 
     def connect(address, *more):
         if address.endswith(".test:1"):
-            return renewed_channel.RenewedChannel(lambda: new_channel(found[address], (), None, ""))
+            return renewed_channel.RenewedChannel(
+                lambda: new_channel(found[address], (), None, ""), name=Mock(target=address)
+            )
         return service_channel(found.get(address, address), *more)
 
     monkeypatch.setattr(channel_pool, "service_channel", connect)

@@ -75,7 +75,10 @@ class Member:
         return SimpleNamespace(configuration=Configuration(servers), snapshot_index=self.snapshot_index)
 
     async def read_index(self):
-        await asyncio.sleep(self.read_s)
+        # The loop's time is simulated wherever a read takes any.
+        has_come = asyncio.Event()
+        asyncio.get_running_loop().call_later(self.read_s, has_come.set)
+        await has_come.wait()
         if self.is_behind:
             raise NotLeaderError
 

@@ -90,7 +90,8 @@ async def test_a_client_gets_time_for_the_parts_that_are_still_on_the_link(large
 
     async def take_the_first_at_once(part):
         if taken:
-            await asyncio.sleep(0.001)
+            for _ in range(5):  # a timeout of 0 s would expire in these turns of the event loop
+                await asyncio.sleep(0)
         taken.append(part)
 
     await large_backups.send(take_the_first_at_once)

@@ -22,7 +22,7 @@ async def test_a_stub_reaches_the_host_that_the_name_has_now():
     await server.start()
     old, new = service_channel(gone), service_channel(there)
     now, codes = [0], []
-    async with RenewedChannel(iter([old, new]).__next__, lambda: now[0]) as channel:
+    async with RenewedChannel(iter([old, new]).__next__, lambda: now[0], name=Mock(target="n2:1")) as channel:
         method = channel.unary_unary("/no/method")
         for now[0] in (0, 4, 5, 100):
             with pytest.raises(grpc.aio.AioRpcError) as failure:

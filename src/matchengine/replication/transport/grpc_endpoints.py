@@ -5,9 +5,7 @@ With a :class:`~auth.directory.TlsDirectory`, both ends show their certificates 
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable
-from functools import partial
 from typing import Any, Final, TypeAlias, cast
 
 import grpc
@@ -17,6 +15,7 @@ from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
 from matchengine.replication.transport.grpc_threads import guarded
+from matchengine.replication.transport.host_names import host_name_of
 from matchengine.replication.transport.instrumentation import plain_insecure_channel, plain_secure_channel, plain_server
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
@@ -103,23 +102,21 @@ def service_channel(
     options = dict(_SERVICE_OPTIONS)
     if max_unread_bytes is not None:
         options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
-    make = partial(_new_channel, address, tuple(options.items()), tls, ANY_NODE)
-    return cast("grpc.aio.Channel", RenewedChannel(make, has_name=_has_host_name(address)))
+    return _renewed_channel(address, tuple(options.items()), tls, ANY_NODE)
 
 
 def peer_channel(address: str, tls: TlsDirectory | None = None, server_id: str = "") -> grpc.aio.Channel:
     """A :class:`RenewedChannel` to the member at ``address``.  With ``tls``, only ``server_id`` is accepted there."""
-    make = partial(_new_channel, address, _PEER_OPTIONS, tls, host_of(server_id))
-    return cast("grpc.aio.Channel", RenewedChannel(make, has_name=_has_host_name(address)))
+    return _renewed_channel(address, _PEER_OPTIONS, tls, host_of(server_id))
 
 
-def _has_host_name(address: str) -> bool:
-    """Whether the host of ``host:port`` has to be looked up."""
-    try:
-        ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
-    except ValueError:
-        return True
-    return False
+def _renewed_channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
+    name = host_name_of(address)
+
+    def make() -> grpc.aio.Channel:
+        return _new_channel(address if name is None else name.target, options, tls, host)
+
+    return cast("grpc.aio.Channel", RenewedChannel(make, name=name))
 
 
 def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:

@@ -19,6 +19,7 @@ from weakref import WeakSet
 import grpc
 
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint
+from matchengine.replication.transport.host_names import HostName
 
 #: Until then, gRPC's own pauses are short.
 _RENEW_S: Final = 5.0
@@ -33,7 +34,7 @@ _Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
 class RenewedChannel:
     """Has the methods of the channel that ``make`` returns.
 
-    If its host ``has_name``, it makes another for a call that would fail on it.
+    If its host has a ``name``, it makes another for a call that would fail on it.  ``make`` dials the name's target.
     """
 
     def __init__(
@@ -41,9 +42,10 @@ class RenewedChannel:
         make: Callable[[], grpc.aio.Channel],
         clock: Callable[[], float] = time.monotonic,
         *,
-        has_name: bool = True,
+        name: HostName | None = None,
     ) -> None:
-        self.has_name = has_name
+        self._name = name
+        self.has_name = name is not None
         self.make = make
         self._clock = clock
         #: Closing a channel would cancel its calls, so each has a task that waits until they have ended.
@@ -59,6 +61,10 @@ class RenewedChannel:
         self.newest = channel
         self._made_at = self._clock()
         self._calls = WeakSet[_Call]()
+        self._was_ready = False
+        if self._name is not None:
+            self._target = self._name.target
+            self._name.look_up()
 
     def replace(self, channel: grpc.aio.Channel) -> None:
         """Make new calls on ``channel``, which is from ``make``."""
@@ -111,6 +117,8 @@ class RenewedChannel:
     def _check_dialing(self) -> None:
         """Replace a channel that dials for nobody.  One that loses its connection waits for a call by itself."""
         self._dialing_check = None
+        if self._name is not None:
+            self._follow_name(self._name)
         state = self.newest.get_state()
         if self._has_new_calls or state is grpc.ChannelConnectivity.CONNECTING:
             self._check_dialing_later()
@@ -119,6 +127,16 @@ class RenewedChannel:
                 self.replace(self.make())
             else:
                 self._check_dialing_later()
+
+    def _follow_name(self, name: HostName) -> None:
+        """Dial the name's last IP addresses when the name server has gone, and the name when it is back."""
+        is_ready = self.newest.get_state() is grpc.ChannelConnectivity.READY
+        # A new connection may lead to a new IP address.
+        if not (is_ready and self._was_ready):
+            name.look_up()
+        self._was_ready = is_ready
+        if not is_ready and name.target != self._target:
+            self.replace(self.make())
 
     async def close(self, grace: float | None = None) -> None:
         """See :class:`grpc.aio.Channel`."""

@@ -1,0 +1,72 @@
+"""Remembers the IP addresses of host names, for the time in which the name server does not answer.
+
+The name server may die with the leader's machine, just when clients need a connection to another node.  gRPC keeps no
+address from one channel to the next, so this process looks each name up as well, and all its channels share the result.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import socket
+import threading
+import time
+from functools import cache
+from typing import Final
+
+#: The name server counts as away when a look-up has had no response for this time.
+_SILENCE_S: Final = 1.0
+
+
+class HostName:
+    """The ``address`` of a node, in the form ``name:port``."""
+
+    def __init__(self, address: str) -> None:
+        self._address = address
+        #: The last IP addresses of the name, in the form of gRPC's targets.
+        self._remembered = ""
+        self._has_timed_out = False
+        self._thread: threading.Thread | None = None
+        self._asked_s = 0.0
+
+    @property
+    def target(self) -> str:
+        """What a new channel dials: the name, or its last IP addresses while the name server is away."""
+        is_overdue = self._is_asking and time.monotonic() - self._asked_s >= _SILENCE_S
+        is_server_away = self._has_timed_out or is_overdue
+        return self._remembered if is_server_away and self._remembered else self._address
+
+    @property
+    def _is_asking(self) -> bool:
+        return self._thread is not None and self._thread.is_alive()
+
+    def look_up(self) -> None:
+        """Begin a look-up, unless one is running."""
+        if not self._is_asking:
+            self._asked_s = time.monotonic()
+            # Not in the event loop's pool, for whose threads a program waits at its end.
+            self._thread = threading.Thread(target=self._ask, name="matchengine-look-up", daemon=True)
+            self._thread.start()
+
+    def _ask(self) -> None:
+        host, _, port = self._address.rpartition(":")
+        try:
+            found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        except (OSError, UnicodeError) as error:
+            # Any other error says that the name does not exist, so its former addresses are of no use.
+            self._has_timed_out = isinstance(error, socket.gaierror) and error.errno == socket.EAI_AGAIN
+            return
+        ipv4 = [f"{place[0]}:{port}" for family, *_, place in found if family == socket.AF_INET]
+        ipv6 = [f"[{place[0]}]:{port}" for family, *_, place in found if family == socket.AF_INET6]
+        self._remembered = "ipv4:" + ",".join(ipv4) if ipv4 else "ipv6:" + ",".join(ipv6)
+        self._has_timed_out = False
+
+
+@cache
+def host_name_of(address: str) -> HostName | None:
+    """The name in ``host:port``, which is the same object for all callers; None for an IP address or a Unix socket."""
+    host, _, port = address.rpartition(":")
+    try:
+        ipaddress.ip_address(host.strip("[]"))
+    except ValueError:
+        return HostName(address) if port.isdigit() else None
+    return None
