@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from manual_scheduler import ManualScheduler
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS, Levels
 from matchengine.replication.contracts.state_machine import finish
@@ -57,7 +58,7 @@ class Exchange:
         self.commands = GroupedCommands(
             propose=lambda data, done: done(self.apply(data)),
             level=lambda: self.machine.levels.library,
-            soon=lambda send: send(),
+            scheduler=ManualScheduler(lambda send: send()),
         )
         self.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
         self.apply(open_envelope("lister", 1))

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from manual_scheduler import ManualScheduler
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.ingress.group_commit import GroupedProposals
 
 
 class Node:
     def __init__(self, backlog=None) -> None:
-        self._at_end_of_turn = []
+        self.scheduler = ManualScheduler()
+        self._at_end_of_turn = self.scheduler.at_end_of_turn
         self.log: list[tuple[bytes, bytes]] = []
         self.told: list[tuple[bytes, int]] = []
         self._callbacks = []
-        self._proposals = GroupedProposals(self._append, self._at_end_of_turn.append, backlog)
+        self._proposals = GroupedProposals(self._append, self.scheduler, backlog)
 
     def _append(self, data, done, extensions) -> None:
         self.log.append((data, extensions))
@@ -42,6 +44,32 @@ def test_a_group_ends_with_its_last_command_and_the_next_one_goes_then():
     node.commit(3)
     assert node.told == [(b"a", 1), (b"b", 2), (b"c", 3)]
     assert b"".join(data for data, _ in node.log) == b"abcde"
+
+
+def test_a_group_follows_five_milliseconds_after_the_last_one_without_its_outcome():
+    node = Node()
+    node.turn(b"a")
+    for sent, group in ((1, (b"b", b"c")), (3, (b"d",))):
+        node.scheduler.advance(0.003)
+        node.turn(*group)
+        node.scheduler.advance(0.0019)
+        assert len(node.log) == sent
+        node.scheduler.advance(0.0002)
+        assert len(node.log) == sent + len(group)
+    node.commit(1, 2, 3, 4)
+    assert node.told == [(b"a", 1), (b"b", 2), (b"c", 3), (b"d", 4)]
+
+
+def test_a_group_that_has_left_on_an_outcome_leaves_no_timer_for_the_next_one():
+    node = Node()
+    node.turn(b"a")
+    assert not node.scheduler.timers
+    node.turn(b"b")
+    node.scheduler.advance(0.004)
+    node.commit(1)
+    node.turn(b"c")
+    node.scheduler.advance(0.004)
+    assert len(node.log) == 2
 
 
 def test_a_large_command_goes_at_once_and_overtakes_nothing():

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from manual_scheduler import ManualScheduler
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.levels import Levels
@@ -55,7 +56,7 @@ class Node:
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
         self.at_end_of_turn = []
         self.grouped_commands = GroupedCommands(
-            self.propose, lambda: self.machine.levels.library, self.at_end_of_turn.append, limits
+            self.propose, lambda: self.machine.levels.library, ManualScheduler(self.at_end_of_turn.append), limits
         )
         self.apply(raise_levels_envelope(Levels(1, 0)))
         for session in range(1, 301):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from manual_scheduler import ManualScheduler
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -26,7 +27,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = GroupedCommands(self.propose, lambda: 0, lambda send: send())
+        self.commands = GroupedCommands(self.propose, lambda: 0, ManualScheduler(lambda send: send()))
 
     def propose(self, data, done):
         self.proposed.append(data)

@@ -95,6 +95,18 @@ def test_entries_that_arrive_while_requests_are_unanswered_are_sent_together() -
     assert [len(r.entries) for r in bench.appends("n2")] == [3]
 
 
+def test_a_partial_request_waits_for_an_answer_only_until_the_next_tick() -> None:
+    bench = Bench(max_partial_requests=1).lead()
+    bench.propose(Command(b"x"))
+    assert len(bench.appends("n2")) == 1
+    for _ in range(2):
+        bench.propose(Command(b"y"))
+        bench.propose(Command(b"z"))
+        assert not bench.appends("n2")
+        bench.tick()
+        assert [len(r.entries) for r in bench.appends("n2")] == [2]
+
+
 def test_a_request_is_full_by_its_bytes_as_well() -> None:
     """Two entries of 60 bytes are more than a request of 100 may hold."""
     bench = Bench(max_partial_requests=1, max_append_bytes=100, max_entry_bytes=90).lead()

@@ -8,6 +8,7 @@ import pytest
 
 from matchengine import sync
 from matchengine.errors import NotSentError, RefusedError, SessionExpiredError, StoppedError, UnknownOutcomeError
+from matchengine.replication.client.session import WINDOW
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
@@ -103,6 +104,35 @@ async def test_what_waits_in_one_turn_is_one_batch_and_what_waits_longer_is_the_
     await loop.passes(0)
     assert session.batches[2].accounts == [101, 102, 103]
     assert [task.done() for task in tasks] == 100 * [False] + [True] + 3 * [False]
+
+
+@on_shifted_loop
+async def test_a_batch_follows_five_milliseconds_after_the_last_one_until_the_window_is_full(client, session, loop):
+    tasks = []
+    for account in range(200):
+        tasks.append(call(client, account))
+        await loop.passes(0)
+        await loop.passes(0.003)
+        waiting = account + 1 - sum(len(batch.accounts) for batch in session.batches)
+        assert waiting <= 2 or len(session.batches) == WINDOW
+    assert len(session.batches) == WINDOW
+    session.batches[0].complete()
+    await loop.passes(0)
+    assert [account for batch in session.batches for account in batch.accounts] == list(range(200))
+
+
+@on_shifted_loop
+async def test_calls_behind_a_batch_with_request_ids_share_the_next_batch(client, session, loop):
+    """Batches that queued behind it would each take a round trip."""
+    async with client._sending:
+        tasks = [call(client, 0)]
+        for account in range(1, 20):
+            await loop.passes(0.01)
+            tasks.append(call(client, account))
+    await loop.passes(0)
+    session.batches[0].complete()
+    await loop.passes(0)
+    assert [batch.accounts for batch in session.batches] == [[0], [*range(1, 20)]]
 
 
 @on_shifted_loop
@@ -229,6 +259,7 @@ async def test_the_reports_for_a_caller_that_gave_up_are_not_collected(client, s
 
 @on_shifted_loop
 async def test_the_time_allowed_is_that_of_each_caller_and_starts_again_with_its_reports(client, session, loop):
+    client._gathering._max_in_flight = 2
     tasks = [call(client, 1), call(client, 2)]
     await loop.passes(0)
     await loop.passes(6)

@@ -82,7 +82,8 @@ class GatheredCommands:
 
     def __init__(self, session: ClientSession[bytes, bytes], window: int) -> None:
         self._session = session
-        self._gathering = Gathering[_Caller](self._send, max_room=window if window < WINDOW else _BATCH_ROOM)
+        max_room = window if window < WINDOW else _BATCH_ROOM
+        self._gathering = Gathering[_Caller](self._send, max_room=max_room, max_in_flight=window)
 
     @property
     def has_waiting(self) -> bool:

@@ -58,7 +58,7 @@ class GatheredQueries:
         self._transport = transport
         # A confirmation costs as much as dozens of queries.  With two requests in flight, callers would stay in two
         # groups, and each group would pay for one.
-        self._gathering = Gathering(self._send, max_in_flight=1, max_room=MAX_GATHERED)
+        self._gathering = Gathering(self._send, max_room=MAX_GATHERED, prompt_batches=1)
         self._callers = 0
         #: When each gathered request in flight was sent, oldest first.
         self._sent_s: list[float] = []

@@ -1,8 +1,9 @@
 """Gathers the calls of concurrent callers into common batches.
 
 Rules of this file.  What waits at the end of a turn of the event loop is sent together, as long as only few batches
-have no response.  A full batch does not wait for that.  Callers are served in the order of their calls.  There is no
-task and no timer for each caller, which would cost more than a small command.
+have no response.  Otherwise it waits for a response, but only until ``MAX_WAIT_S`` after the last batch has left.  A
+full batch does not wait.  Callers are served in the order of their calls.  There is no task and no timer for each
+caller, which would cost more than a small command.
 """
 
 from __future__ import annotations
@@ -14,10 +15,13 @@ from math import inf
 from typing import Any, Final, Generic, TypeVar
 
 from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 
-#: The client can read one answer while the cluster executes another batch.
-MAX_IN_FLIGHT: Final = 2
-#: The maximum while enough calls are waiting to fill another batch.
+#: So many batches leave without waiting for company: the client can read one answer while the cluster executes another.
+PROMPT_BATCHES: Final = 2
+#: With one batch every ``MAX_WAIT_S``, this fills a round trip of 320 ms.
+MAX_IN_FLIGHT: Final = 64
+#: All batches in flight together hold no more calls than this many full ones.
 _MAX_FULL_IN_FLIGHT: Final = 8
 
 T = TypeVar("T")
@@ -52,25 +56,38 @@ class Gathering(Generic[C]):
     """Gives ``send`` the callers that wait, as far as they fit into ``max_room``.
 
     ``send`` returns those that have to be sent again, which keep their place before all that wait.
+
+    Batches that queue inside ``send`` would each take a round trip, while their calls could have shared one.  So
+    ``max_in_flight`` must not exceed what ``send`` passes on at once, and no batch follows while it ``is_blocked``.
     """
 
     def __init__(
         self,
         send: Callable[[list[C]], Awaitable[Sequence[C]]],
-        max_in_flight: int = MAX_IN_FLIGHT,
         *,
         max_room: float,
+        max_in_flight: int = MAX_IN_FLIGHT,
+        prompt_batches: int = PROMPT_BATCHES,
+        is_blocked: Callable[[], bool] = lambda: False,
     ) -> None:
         self._send_together = send
-        self._max_in_flight = max_in_flight
+        self._max_in_flight = min(max_in_flight, MAX_IN_FLIGHT)
+        self._prompt_batches = prompt_batches
+        self._is_blocked = is_blocked
         self._max_room = max_room
         self._waiting: deque[C] = deque()
         #: How much of a batch those need.
         self._needed = 0
         self._in_flight: dict[asyncio.Task[None], list[C]] = {}
+        #: How much room those batches take, each at most that of a full one.
+        self._room_in_flight = 0.0
         #: How many of those tasks have not begun to run.
         self._starting = 0
         self._is_sending_soon = False
+        self._last_sent_s = -inf
+        #: Runs out when the callers have waited long enough for company.  It is kept until the next batch leaves.
+        self._wait_timer: asyncio.TimerHandle | None = None
+        self._has_waited = False
         #: One for all callers.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
         self._timer_s = inf
@@ -97,6 +114,7 @@ class Gathering(Generic[C]):
         for caller in self._callers():
             caller.fail(error)
         self._set_timer(inf)
+        self._end_wait()
         if tasks := [*self._in_flight]:
             for task in tasks:
                 task.cancel()
@@ -109,18 +127,49 @@ class Gathering(Generic[C]):
         if self._may_send():
             self._is_sending_soon = True
             asyncio.get_running_loop().call_soon(self._send)
+        else:
+            self._begin_wait()
 
     def _may_send(self) -> bool:
-        is_full = self._needed >= self._max_room
-        return len(self._in_flight) < (_MAX_FULL_IN_FLIGHT if is_full else self._max_in_flight)
+        in_flight = len(self._in_flight)
+        if not in_flight:
+            return True
+        is_due = in_flight < self._prompt_batches or self._has_waited or self._needed >= self._max_room
+        if not is_due or in_flight >= self._max_in_flight:
+            return False
+        room = self._room_in_flight + min(self._needed, self._max_room)
+        return room <= _MAX_FULL_IN_FLIGHT * self._max_room and not self._is_blocked()
+
+    def _begin_wait(self) -> None:
+        if self._wait_timer is None and len(self._in_flight) < self._max_in_flight:
+            self._wait_timer = asyncio.get_running_loop().call_at(self._last_sent_s + MAX_WAIT_S, self._send_after_wait)
+
+    def _send_after_wait(self) -> None:
+        self._has_waited = True
+        self._send()
+
+    def _end_wait(self) -> None:
+        if self._wait_timer is not None:
+            self._wait_timer.cancel()
+            self._wait_timer = None
+            self._has_waited = False
+
+    def _room_of(self, callers: list[C]) -> float:
+        return min(sum([caller.room for caller in callers]), self._max_room)
 
     def _send(self) -> None:
         self._is_sending_soon = False
+        loop = asyncio.get_running_loop()
         while self._waiting and self._may_send() and (callers := self._next_callers()):
             self._starting += 1
-            task = asyncio.get_running_loop().create_task(self._execute(callers))
+            self._room_in_flight += self._room_of(callers)
+            self._last_sent_s = loop.time()
+            self._end_wait()
+            task = loop.create_task(self._execute(callers))
             self._in_flight[task] = callers
             task.add_done_callback(self._end_batch)
+        if self._waiting:
+            self._begin_wait()
         if not self._in_flight:
             self._starting = 0  # a task may have been cancelled before it began
             self._set_timer(inf)
@@ -151,6 +200,7 @@ class Gathering(Generic[C]):
     def _end_batch(self, task: asyncio.Task[None]) -> None:
         """Free the batch's place.  The task cannot do that itself: an eager one may end before it has the place."""
         callers = self._in_flight.pop(task)
+        self._room_in_flight -= self._room_of(callers)
         if task.cancelled():  # gRPC cancels the calls of a channel that is closed
             for caller in callers:
                 caller.fail(StoppedError("the client was closed"))

@@ -9,19 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import Generic, NamedTuple, TypeVar
 
 from matchengine.replication.contracts.reads import MAX_READS, MAX_REQUEST_BYTES
+from matchengine.replication.contracts.scheduler import Timer
 
 R = TypeVar("R")
-
-
-class Timer(Protocol):
-    """An action that is due later."""
-
-    def cancel(self) -> None:
-        """Drop the action."""
-        ...
 
 
 class QueuedRead(NamedTuple):

@@ -31,7 +31,7 @@ from matchengine.replication.host.first_contact import FirstContact
 from matchengine.replication.host.leadership_callbacks import LeadershipCallbacks
 from matchengine.replication.host.link_probes import LinkProbes
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
-from matchengine.replication.host.peer_calls import LeaderReader, ask_snapshot_turn, settler, soon
+from matchengine.replication.host.peer_calls import RUNNING_LOOP, LeaderReader, ask_snapshot_turn, settler
 from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.host.snapshot_pause import expected_pause_s
 from matchengine.replication.host.snapshot_turns import SnapshotTurns
@@ -87,9 +87,13 @@ class Group:
         self.backlog = Backlog()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = GroupedCommands(
-            self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked, backlog=self.backlog
+            self._propose,
+            lambda: self.feature_levels.library_level,
+            RUNNING_LOOP,
+            checked=self._checked,
+            backlog=self.backlog,
         )
-        self._proposals = GroupedProposals(self._propose, soon, self.backlog)
+        self._proposals = GroupedProposals(self._propose, RUNNING_LOOP, self.backlog)
         self._reader = LeaderReader(latest_answer_s(config.timing), self._channel_to_leader)
         self._on_stop = on_stop
         #: One copy of the state at a time, because each is as large as the state.

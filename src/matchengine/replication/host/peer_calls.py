@@ -18,6 +18,7 @@ from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.raft.types import Index, Server, ServerId
@@ -111,6 +112,18 @@ def settler(future: asyncio.Future[T]) -> Settle[T]:
 def soon(action: Callable[[], None]) -> None:
     """Call ``action`` at the end of this turn of the event loop."""
     asyncio.get_running_loop().call_soon(action)
+
+
+def _later(delay_s: float, action: Callable[[], None]) -> asyncio.TimerHandle:
+    return asyncio.get_running_loop().call_later(delay_s, action)
+
+
+def _now_s() -> float:
+    return asyncio.get_running_loop().time()
+
+
+#: Whichever event loop is running; a node is made before it has one.
+RUNNING_LOOP: Final = Scheduler(soon, _later, _now_s)
 
 
 def is_from(told: ReadClockResponse, server: Server, cluster_id: str) -> bool:

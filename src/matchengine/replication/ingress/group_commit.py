@@ -3,7 +3,8 @@
 A round of appends, syncs and answers costs the same for one command as for many.
 
 Rules of this file.  A command waits only for the end of the event loop's turn, for the group in flight, and for the
-commands of calls that are at the node already.  Commands are proposed in the order in which they came.
+commands of calls that are at the node already.  It waits for the group in flight only until ``MAX_WAIT_S`` after that
+group was sent.  Commands are proposed in the order in which they came.
 """
 
 from __future__ import annotations
@@ -13,10 +14,9 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.contracts.scheduler import MAX_WAIT_S, Scheduler, Timer
 from matchengine.replication.ingress.contracts import CallBacklog
 
-#: Calls an action when the node has read what has arrived by now, as ``call_soon`` of an event loop does.
-Soon: TypeAlias = Callable[[Callable[[], None]], object]
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
 ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 
@@ -34,9 +34,9 @@ class GroupCommit:
     With a ``backlog``, a group that has come in several calls waits as long as each further call adds a command.
     """
 
-    def __init__(self, send: Callable[[], None], soon: Soon, backlog: CallBacklog | None = None) -> None:
+    def __init__(self, send: Callable[[], None], scheduler: Scheduler, backlog: CallBacklog | None = None) -> None:
         self._send = send
-        self._soon = soon
+        self._scheduler = scheduler
         self._backlog = backlog
         #: Proposals without an outcome.  Those of a full group do not wait for the ones before them.
         self.in_flight = 0
@@ -47,16 +47,26 @@ class GroupCommit:
         self._waiting_before_call = 0
         #: The backlog's count of calls when the group's first command came.
         self._first_call = 0
+        self._last_sent_s = 0.0
+        #: Ends the wait for the group in flight.
+        self._timer: Timer | None = None
 
     def request(self) -> None:
         """A command has begun to wait."""
         if not self._waiting and self._backlog is not None:
             self._first_call = self._backlog.arrived
         self._waiting += 1
-        # Not at once: the first command of a turn would be a group, and all others would wait for it.
-        if not self._is_deferred and not self.in_flight:
+        if self.in_flight:
+            self._limit_wait()
+        elif not self._is_deferred:
+            # Not at once: the first command of a turn would be a group, and all others would wait for it.
             self._is_deferred = True
-            self._soon(self._end_turn)
+            self._scheduler.soon(self._end_turn)
+
+    def _limit_wait(self) -> None:
+        if self._timer is None:
+            left_s = self._last_sent_s + MAX_WAIT_S - self._scheduler.now_s()
+            self._timer = self._scheduler.later(max(left_s, 0), self._send)
 
     def _end_turn(self) -> None:
         self._is_deferred = False
@@ -84,6 +94,10 @@ class GroupCommit:
     def begin(self, proposals: int) -> None:
         """All commands that wait are sent, due or not, as this many proposals."""
         self.in_flight += proposals
+        self._last_sent_s = self._scheduler.now_s()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
         self._waiting = 0
         self._waiting_before_call = 0
 
@@ -98,9 +112,9 @@ class GroupCommit:
 class GroupedProposals:
     """Group commit for commands without a session, each of which is an entry of its own."""
 
-    def __init__(self, propose: ProposeEntry, soon: Soon, backlog: CallBacklog | None = None) -> None:
+    def __init__(self, propose: ProposeEntry, scheduler: Scheduler, backlog: CallBacklog | None = None) -> None:
         self._propose = propose
-        self._group_commit = GroupCommit(self.send_waiting, soon, backlog)
+        self._group_commit = GroupCommit(self.send_waiting, scheduler, backlog)
         self._waiting: list[tuple[bytes, Done, bytes]] = []
 
     def propose(self, data: bytes, done: Done, extensions: bytes) -> None:
@@ -116,6 +130,8 @@ class GroupedProposals:
 
     def send_waiting(self) -> None:
         """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
+        if not self._waiting:
+            return
         waiting, self._waiting = self._waiting, []
         self._group_commit.begin(len(waiting))
         for data, done, extensions in waiting:

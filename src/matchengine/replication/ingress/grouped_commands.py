@@ -19,8 +19,9 @@ import msgspec
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
+from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress.contracts import CallBacklog
-from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit, Soon
+from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit
 from matchengine.replication.ingress.open_deadlines import OpenDeadlines
 from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
@@ -63,7 +64,7 @@ class GroupedCommands:
         self,
         propose: Propose,
         level: Callable[[], int],
-        soon: Soon,
+        scheduler: Scheduler,
         limits: GroupLimits = GROUP_LIMITS,
         checked: Callable[[SessionCommand], SessionCommand] = lambda command: command,
         backlog: CallBacklog | None = None,
@@ -72,7 +73,7 @@ class GroupedCommands:
         self.deadlines = OpenDeadlines()
         self._propose = propose
         self._level = level
-        self._group_commit = GroupCommit(self.send_waiting, soon, backlog)
+        self._group_commit = GroupCommit(self.send_waiting, scheduler, backlog)
         self._limits = limits
         #: Small commands that have no outcome yet, waiting ones included.
         self._unanswered = 0

@@ -41,7 +41,9 @@ def is_due(core: Core, progress: Progress) -> bool:
     # They do not wait for the commit index alone, which needs no sync.  Between distant servers it leaves with each
     # commit, and a client's next command would take two round trips.
     has_room = progress.inflight_requests < config.max_partial_requests or not progress.has_entries_in_flight
-    if has_room and not entries_can_wait(core, progress):
+    # A distant follower's answer would take a whole round trip, so the wait ends with the next tick.
+    has_waited = core.now > progress.last_append
+    if (has_room or has_waited) and not entries_can_wait(core, progress):
         return True
     # A full one never waits.  A spare follower would get only one per lag, and fall further and further behind.
     return _fills_a_request(core, progress)

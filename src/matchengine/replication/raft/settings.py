@@ -69,7 +69,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: Unanswered appends per follower.
     max_inflight_requests: int = 32
     max_inflight_bytes: int = 8 * 1024 * 1024
-    #: While this many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
+    #: While this many appends are unanswered, a partial one waits for the next tick, so that more entries can join it.
     max_partial_requests: int = 1
     #: While small appends follow each other closely, work for which no commit waits is delayed up to this many ticks,
     #: and then done together; ``replication.py`` lists it.  Entries of more bytes are never put off.

@@ -12,7 +12,7 @@ from typing import Final, cast
 
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, unpack_commands
 from matchengine.exchange.grants import pack_traders
-from matchengine.replication.client.gathering import MAX_IN_FLIGHT
+from matchengine.replication.client.gathering import PROMPT_BATCHES
 from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, IdempotencyKey
@@ -123,7 +123,7 @@ class SimulatedGateway(SimulatedClient):
     def __init__(self, cluster: Cluster, bots: Bots, number: int) -> None:
         super().__init__(cluster, cluster.checkers, cluster.network, number)
         self.identity = GATEWAYS[number]
-        self._window = MAX_IN_FLIGHT
+        self._window = PROMPT_BATCHES
         self._checkers = cluster.checkers
         self._bots = bots
         #: The requests in each command, by the number of its ticket.

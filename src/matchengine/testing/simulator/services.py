@@ -15,6 +15,7 @@ from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import REQUEST_TABLES
+from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -102,7 +103,8 @@ class _ObservedCommands(GroupedCommands):
 
     def __init__(self, process: SimulatedProcess) -> None:
         sessions, limits = process.sessions, process.context.group_limits
-        super().__init__(self._propose_entry, lambda: sessions.levels.library, process.before_pump, limits)
+        scheduler = Scheduler(process.before_pump, process.later, process.now_s)
+        super().__init__(self._propose_entry, lambda: sessions.levels.library, scheduler, limits)
         self._process = process
         self.in_flight = 0
 

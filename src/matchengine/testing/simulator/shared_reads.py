@@ -23,7 +23,7 @@ from matchengine.testing.simulator.client_streams import Connection
 from matchengine.testing.simulator.coroutines import SimulatedSignal
 from matchengine.testing.simulator.services import SimulatedServices
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
-from matchengine.testing.simulator.timeline import SECOND
+from matchengine.testing.simulator.timeline import SECOND, SimulatedTimer
 from matchengine.util.decoded_types import prepared
 from matchengine.v1.exchange_pb2 import AccountRequest
 from matchengine.venue.server.market_data import MarketDataService
@@ -72,8 +72,8 @@ class SimulatedReadStream:
         while self.connection.services is not None and self._queue.has_message:
             self.connection.to_server(self._server.receive, self._queue.next_message())
 
-    def _later(self, delay_s: float, action: Callable[[], None]) -> _Timer:
-        timer = _Timer(action)
+    def _later(self, delay_s: float, action: Callable[[], None]) -> SimulatedTimer:
+        timer = SimulatedTimer(action)
         self._timeline.after(round(delay_s * SECOND), timer.fire)
         return timer
 
@@ -86,20 +86,6 @@ class SimulatedReadStream:
 
     def _end(self, error: MatchEngineError) -> None:
         self._queue.settle_all(ReadResult(error=error))
-
-
-class _Timer:
-    """See :class:`matchengine.replication.client.read_queue.Timer`."""
-
-    def __init__(self, action: Callable[[], None]) -> None:
-        self._action: Callable[[], None] | None = action
-
-    def cancel(self) -> None:
-        self._action = None
-
-    def fire(self) -> None:
-        if self._action is not None:
-            self._action()
 
 
 class _ServerEnd:

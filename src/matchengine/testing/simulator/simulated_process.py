@@ -27,6 +27,7 @@ from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
+from matchengine.testing.simulator.timeline import SECOND, SimulatedTimer
 from matchengine.testing.simulator.witness import ExchangeWitness, ExecutionWitness, MachineListener, Witness
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal_keeper import JournalKeeper
@@ -302,6 +303,16 @@ class SimulatedProcess:
         """Call ``action`` at the end of this turn; a turn that ends late has several events."""
         self._before_pump.append(action)
         self._wake()
+
+    def later(self, delay_s: float, action: Callable[[], None]) -> SimulatedTimer:
+        """Call ``action`` in a turn of its own after ``delay_s``."""
+        timer = SimulatedTimer(action)
+        self.context.timeline.after(round(delay_s * SECOND), self.enter, timer.fire)
+        return timer
+
+    def now_s(self) -> float:
+        """The time by which :meth:`later` counts."""
+        return self.context.timeline.now / SECOND
 
     def _wake(self) -> None:
         self._pump_due = True

@@ -78,3 +78,19 @@ class Trace:
 
 def _line(now: int, place: int, text: str) -> str:
     return f"{now // 1_000_000:>5}.{now % 1_000_000:06d}  {' ' * (_WIDTH * place)}{text}"
+
+
+class SimulatedTimer:
+    """See :class:`matchengine.replication.contracts.scheduler.Timer`."""
+
+    def __init__(self, action: Callable[[], None]) -> None:
+        self._action: Callable[[], None] | None = action
+
+    def cancel(self) -> None:
+        """Drop the action."""
+        self._action = None
+
+    def fire(self) -> None:
+        """Do the action, unless it was dropped."""
+        if self._action is not None:
+            self._action()

@@ -132,11 +132,14 @@ class ExchangeClient(FuturesClient):
         self._wire = wire
         self._is_packed_only = order_entry
         self._has_checked_level = False
-        self._gathering = Gathering[Caller[pb.Report]](self._send_gathered, max_room=MAX_GATHERED)
         self._is_full = full
         self._request_ids = RequestIds(self.session, full=full)
-        #: Keeps calls in order: a batch with request ids has to be sent again if the instruments have changed.
+        #: Keeps calls in order.  A batch with request ids has to be sent again if the instruments have changed, so
+        #: nothing follows it until its response has come.
         self._sending = asyncio.Lock()
+        self._gathering = Gathering[Caller[pb.Report]](
+            self._send_gathered, max_room=MAX_GATHERED, max_in_flight=window, is_blocked=self._sending.locked
+        )
         self.session.is_self_renewing = True
 
     async def open(self) -> None:

@@ -97,8 +97,9 @@ class GatewayClient:
         #: Whether the leader that has answered last finds second keys in a table.  Without a table, every leader does.
         self._finds_second_keys = True
         self._client: _Session | None = None
-        # A gateway works for its clients meanwhile.  More batches would be smaller, and the nodes pay for each one.
-        self._gathering = Gathering(self._send, max_in_flight=1, max_room=inf)
+        # A second batch could overtake a request that has to be sent again.  So under load, a request waits for up to
+        # one round trip before its own begins.
+        self._gathering = Gathering(self._send, max_room=inf, max_in_flight=1)
 
     @property
     def leader(self) -> str:
