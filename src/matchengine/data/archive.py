@@ -37,6 +37,7 @@ from matchengine.errors import (
 from matchengine.export.following import last_index
 from matchengine.export.monitor import ExportMonitor
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.distances import time_call
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.session import TIMEOUT_S
@@ -343,7 +344,7 @@ async def archive(
             await stack.enter_async_context(monitor.serving(settings.probes, addresses, tls))
             reader = ExchangeReader(addresses, timeout_s=_TIMEOUT_S, tls=tls, cluster=cluster)
             stack.push_async_callback(reader.close)
-            read_nodes = KnownNodes(parse_addresses(addresses), Channels(tls, cluster=cluster), is_current)
+            read_nodes = KnownNodes(parse_addresses(addresses), Channels(tls, cluster=cluster), is_current, time_call)
             stack.push_async_callback(read_nodes.close)
             feeds = _feeds(settings, reader, FeedNodes(read_nodes, _TIMEOUT_S))
             files = [ArchiveFiles(fs, settings.directory, feed.directory, feed.row_id) for feed in feeds]

@@ -1,6 +1,7 @@
 """Which of two voters and two non-voters serves a reader."""
 
 import asyncio
+import math
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 
 import pytest
@@ -9,7 +10,7 @@ from feed_market import Market, order, take
 from matchengine.data.archive_feeds import ArchivedBooks
 from matchengine.errors import BusyError
 from matchengine.exchange.types import Side
-from matchengine.replication.client import known_nodes
+from matchengine.replication.client import distances, known_nodes
 from matchengine.replication.raft.types import Server, Suffrage
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.server import subscribers
@@ -114,6 +115,24 @@ async def test_streams_spread_stay_and_leave_a_nonvoter_that_lags(cluster):
         exchange.nodes[2].group.reach = lambda _index: asyncio.Event().wait()
         await reader._read_nodes._take_survey("")
         assert await asked(exchange, publish(3)) == {3}
+
+
+async def test_queries_and_streams_leave_distant_nodes(cluster, monkeypatch):
+    async def time_call(channel):
+        assert await distances.time_call(channel) < math.inf
+        return 0.001 if channel is reader._channels.get(exchange.nodes[0].served_at) else 0.08
+
+    monkeypatch.setattr("matchengine.venue.client.reader.time_call", time_call)
+    async with cluster() as (exchange, reader), aclosing(reader.reports(after=0)) as stream:
+
+        async def publish(name):
+            exchange.send(order(name, Side.BUY, 1, 100))
+            assert (await anext(stream)).cl_ord_id == name
+
+        assert await asked(exchange, publish(1)) == {1}
+        await survey(reader)
+        assert await asked(exchange, publish(2)) == {0}
+        assert await asked(exchange, queries(reader)) == {0}
 
 
 @pytest.mark.parametrize("forgetful", [NONVOTERS, VOTERS], ids=["new non-voters", "non-voters that keep more"])

@@ -3,6 +3,7 @@
 Rules of this file.  The choice never changes an answer, because every node confirms a read with the leader.  An address
 that was not given is used only after it has answered with the cluster's identity.  So no call waits for a member that
 the client cannot reach, and none goes to a stranger.  Surveys run beside the calls, and only while there are calls.
+Reads and streams spread only over the nearest nodes that can serve them, and the others are their fallback.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import asyncio
 import math
 import os
 from collections import Counter
-from collections.abc import Awaitable, Callable, Container, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Sequence
 from hashlib import blake2b
 from typing import Any, Final, TypeAlias
 
@@ -20,13 +21,14 @@ import grpc
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.distances import CallTimer, Distances
 from matchengine.replication.client.shared_reads import stub_on
 from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
-#: The minimum time between two surveys, each of which reads the members and probes non-voters and failed nodes.
+#: The minimum time between two surveys.  Each reads the members, probes non-voters and failed nodes, and times calls.
 SURVEY_S: Final = 5.0
 _MAX_MEMBERS: Final = 32
 
@@ -39,10 +41,17 @@ class KnownNodes:
     """The nodes at the ``given`` addresses, and the other members of their cluster.  It closes the ``channels``.
 
     The other members are a reserve for when the given nodes fail.  With ``is_current`` and several addresses,
-    non-voters that pass this probe come first, so that the voters do less.
+    non-voters that pass this probe come first, so that the voters do less.  With ``time_call``, near nodes come before
+    distant ones.  That takes a connection to every node, which a client that follows the leader does without.
     """
 
-    def __init__(self, given: Sequence[str], channels: Channels, is_current: CurrencyProbe | None = None) -> None:
+    def __init__(
+        self,
+        given: Sequence[str],
+        channels: Channels,
+        is_current: CurrencyProbe | None = None,
+        time_call: CallTimer | None = None,
+    ) -> None:
         self.given = tuple(given)
         self.channels = channels
         #: How many surveys have ended.
@@ -50,6 +59,8 @@ class KnownNodes:
         #: The highest log index that a response to a read has had, by the id of its cluster.
         self.indexes = Counter[str]()
         self._is_current = is_current if len(given) > 1 else None
+        self._time_call = time_call
+        self._distances = Distances()
         #: The members that nodes have named, the most recent last.  Former ones stay: a node's list may be outdated.
         self._members: list[str] = []
         #: Those of them that have answered with the cluster's identity, and have not been silent since.
@@ -89,8 +100,11 @@ class KnownNodes:
 
         The voters come before the other non-voters because those may fail together.  Nodes that have failed come last.
         """
-        ordered = [*self._voters(self.given, turn), *self._voters(self._reserve, turn), *self._nonvoters]
-        if self._nonvoters and (preferred := self._preferred(key, self._failed)):
+        distant = self._distant(self._failed)
+        given = self._voters(self.given, turn, distant)
+        reserve = self._voters(self._reserve, turn, distant)
+        ordered = [*given, *reserve, *self._nonvoters]
+        if self._nonvoters and (preferred := self._preferred(key, self._failed | distant)):
             ordered.sort(key=preferred.__ne__)
         if first:
             ordered.sort(key=first.__ne__)
@@ -98,16 +112,29 @@ class KnownNodes:
             ordered.sort(key=self._failed.__contains__)
         return ordered
 
-    def _voters(self, addresses: Sequence[str], turn: int) -> list[str]:
+    def _voters(self, addresses: Sequence[str], turn: int, distant: Container[str]) -> list[str]:
+        """The near voters take turns among themselves, or one of them would get the share of each distant one."""
         voters = [address for address in addresses if address not in self._nonvoters]
-        start = turn % len(voters) if voters else 0
-        return voters[start:] + voters[:start]
+        near = [address for address in voters if address not in distant]
+        others = [address for address in voters if address in distant]
+        return _rotated(near, turn) + _rotated(others, turn)
+
+    def _distant(self, failed: Container[str]) -> set[str]:
+        """The nodes that are distant, compared with those that the client would use."""
+        usable = [each for each in (*self.given, *self._nonvoters) if self._can_serve(each, failed)]
+        return self._distances.distant(usable or [each for each in self._reserve if self._can_serve(each, failed)])
+
+    def _can_serve(self, address: str, failed: Container[str]) -> bool:
+        return address not in failed and self._nonvoters.get(address, True)
 
     def has_better(self, address: str, key: int) -> bool:
-        """Whether the stream with ``key`` should leave a node: for its non-voter, or because this one lags."""
+        """Whether the stream with ``key`` should leave a node: for its non-voter, or as this one lags or is distant."""
         # The failure of another stream is no reason to leave: the node may only be full.
-        preferred = self._preferred(key, self._failed - {address})
-        return address != preferred if preferred else address in self._nonvoters
+        failed = self._failed - {address}
+        distant = self._distant(failed)
+        if preferred := self._preferred(key, failed | distant):
+            return address != preferred
+        return address in self._nonvoters or address in distant
 
     def _preferred(self, key: int, without: Container[str]) -> str:
         """Rendezvous hashing: keys spread evenly, and a non-voter that comes or goes moves only its own share."""
@@ -228,16 +255,31 @@ class KnownNodes:
                 break
         else:
             nonvoters = [*self._nonvoters]
-        await asyncio.gather(self._probe_nonvoters(nonvoters), *map(self._probe, self._failed))
+        await asyncio.gather(self._assess(nonvoters), *map(self._probe, self._failed))
         self.surveys += 1
         self._due_s = real_time.monotonic() + SURVEY_S
 
-    async def _probe_nonvoters(self, nonvoters: Sequence[str]) -> None:
-        if self._is_current is not None:
-            members = [each for each in nonvoters if self.channels.cluster.id or each in self.given]
-            results = await asyncio.gather(*(self._is_current(self.channels.get(each)) for each in members))
-            probed, known = zip(members, results, strict=True), (*self.given, *self._nonvoters)
-            self._nonvoters = {address: is_current for address, is_current in probed if is_current or address in known}
+    async def _assess(self, nonvoters: Sequence[str]) -> None:
+        """Find out which ``nonvoters`` are current, and how far away all nodes are."""
+        probed = await self._probe_nonvoters(nonvoters)
+        # A new non-voter is used only afterwards, or a distant one would attract all readers in the meantime.
+        self._nonvoters = {address: is_current for address, is_current in probed.items() if address in self._nonvoters}
+        await self._measure({*self.given, *self._reserve, *probed})
+        self._nonvoters = probed
+
+    async def _probe_nonvoters(self, nonvoters: Sequence[str]) -> dict[str, bool]:
+        if self._is_current is None:
+            return {}
+        members = [each for each in nonvoters if self.channels.cluster.id or each in self.given]
+        results = await asyncio.gather(*(self._is_current(self.channels.get(each)) for each in members))
+        known = (*self.given, *self._nonvoters)
+        probed = zip(members, results, strict=True)
+        return {address: is_current for address, is_current in probed if is_current or address in known}
+
+    async def _measure(self, addresses: Collection[str]) -> None:
+        time_call = self._time_call
+        if time_call is not None and len(addresses) > 1:
+            await self._distances.measure(addresses, lambda address: time_call(self.channels.get(address)))
 
     async def _probe(self, address: str) -> None:
         """Find out whether a node is of the client's cluster, and has recovered if it had failed."""
@@ -248,6 +290,11 @@ class KnownNodes:
         elif address in self._reserve:
             self._reserve.remove(address)
             self._failed.discard(address)
+
+
+def _rotated(addresses: list[str], turn: int) -> list[str]:
+    start = turn % len(addresses) if addresses else 0
+    return addresses[start:] + addresses[:start]
 
 
 def _may_be_snapshotting(address: str, witness: StatusResponse) -> bool:

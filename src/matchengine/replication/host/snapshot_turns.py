@@ -28,6 +28,7 @@ from matchengine.replication.replica.snapshot_policy import (
     SnapshotPolicy,
     stretched_policy,
 )
+from matchengine.replication.transport.nearness import is_near
 from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, SnapshotTurnResponse
 
 logger = logging.getLogger(__name__)
@@ -46,8 +47,6 @@ _REDIRECT_S: Final = 0.5
 _ROUND_TRIPS_PER_READ: Final = 4
 #: Enough for two attempts to hand over, each with a new connection, a read of the successor, and an election.
 _ROUND_TRIPS_PER_STEP: Final = 24
-#: A voter is near if its round trip exceeds the shortest one by at most this time, as between the zones of a region.
-_NEAR_S: Final = 0.01
 
 
 class SnapshottingMember(LocalMember, Protocol):
@@ -224,7 +223,7 @@ class SnapshotTurns:
         known = self._node.round_trips_s
         round_trips_s = {voter: known.get(voter, math.inf) for voter in voters}
         shortest_s = min(round_trips_s.values(), default=math.inf)
-        return [voter for voter in voters if round_trips_s[voter] <= shortest_s + _NEAR_S]
+        return [voter for voter in voters if is_near(round_trips_s[voter], shortest_s)]
 
     async def _snapshot(self) -> None:
         try:

@@ -77,7 +77,7 @@ class FeedNodes:
         """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
-        Any other stream moves to its non-voter whenever that is current.
+        Any other stream moves to its non-voter whenever that is current and near, and leaves a distant node.
         A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
         at the one that keeps most, once that repairs no more.  ``behind_gap`` tells a gap in a response.
         ``is_journal`` opens it on the Journal service.  ``has_history`` is asked before each connection, and
@@ -170,7 +170,7 @@ async def _is_gap_final(
 
 
 class _Spreading:
-    """Moves the stream with ``key`` to its non-voter."""
+    """Moves the stream with ``key`` to its non-voter, or from a distant node to a near one."""
 
     def __init__(self, nodes: KnownNodes, key: int) -> None:
         self._nodes = nodes

@@ -12,6 +12,7 @@ from matchengine import compat
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.distances import time_call
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.refusals import UnknownNameError
@@ -90,7 +91,7 @@ class ExchangeReader:
         compat.no_effect("background=", is_used=background)
         self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
         self._read_nodes = KnownNodes(
-            parse_addresses(addresses), self._channels, is_current if prefer_nonvoters else None
+            parse_addresses(addresses), self._channels, is_current if prefer_nonvoters else None, time_call
         )
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._read_nodes, timeout_s, turn=account, must_keep_up=must_keep_up)

@@ -1,0 +1,13 @@
+"""What counts as near: for a leader that chooses its successor, and for a reader that chooses its nodes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: A near node's round trip exceeds the shortest one by at most this time, as between the zones of a region.
+_NEAR_S: Final = 0.01
+
+
+def is_near(round_trip_s: float, shortest_s: float) -> bool:
+    """Whether a node with this round trip answers about as fast as the one with the shortest."""
+    return round_trip_s <= shortest_s + _NEAR_S
