@@ -101,3 +101,24 @@ async def test_a_reader_that_is_cancelled_is_cancelled():
     assert waiting.cancelled()
     await reader.close()
     await leader.server.stop(0)
+
+
+async def test_questions_that_time_out_together_double_the_timeout_once(monkeypatch):
+    reader = LeaderReader(30, lambda _address: None)
+    timeouts_s = asyncio.Queue()
+    has_timed_out = asyncio.Event()
+
+    async def ask(_channel, timeout_s):
+        timeouts_s.put_nowait(timeout_s)
+        await has_timed_out.wait()
+        raise grpc.aio.AioRpcError(grpc.StatusCode.DEADLINE_EXCEEDED, grpc.aio.Metadata(), grpc.aio.Metadata())
+
+    monkeypatch.setattr(reader, "_ask", ask)
+    reads = []
+    for _ in range(3):
+        reads.append(asyncio.ensure_future(reader.read_index("leader:1")))
+        assert await timeouts_s.get() == 30
+    has_timed_out.set()
+    await asyncio.gather(*reads, return_exceptions=True)
+    with pytest.raises(NotLeaderError, match="has not confirmed the read in 60 s"):
+        await reader.read_index("leader:1")

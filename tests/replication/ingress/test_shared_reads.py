@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from manual_scheduler import ManualScheduler
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.contracts.scheduler import MAX_WAIT_S
+from matchengine.replication.ingress.linearizable_read import MAX_QUESTIONS, SharedReads
 
 
 class Follower:
     def __init__(self):
         self.questions, self.answers, self.due = [], {}, []
-        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)), self.due.append)
+        self.scheduler = ManualScheduler(self.due.append)
+        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)), self.scheduler)
 
     def read(self, address, *names):
         for name in names:
@@ -77,4 +80,39 @@ def test_waiting_reads_fail_when_the_leader_changes_and_only_then():
     follower.answer(0, 7)
     (failure,) = follower.answers[2]
     assert isinstance(failure.error, NotLeaderError)
+    assert follower.asked == ["a"]
+
+
+def test_a_read_waits_for_a_distant_leaders_answer_only_briefly():
+    follower = Follower()
+    follower.read("a", 1, 2, 3)
+    follower.scheduler.advance(MAX_WAIT_S / 2)
+    assert follower.asked == ["a"]
+    follower.scheduler.advance(MAX_WAIT_S / 2)
+    follower.read("a", 4)
+    follower.answer(1, 9)
+    assert (follower.answers, follower.asked) == ({2: [9], 3: [9]}, ["a", "a"])
+    follower.answer(0, 7)
+    follower.answer(2, 11)
+    assert follower.answers == {1: [7], 2: [9], 3: [9], 4: [11]}
+    assert not follower.scheduler.timers
+
+
+def test_a_silent_leader_gets_a_bounded_number_of_questions_and_another_when_one_fails():
+    follower = Follower()
+    for name in range(2 * MAX_QUESTIONS):
+        follower.read("a", name)
+        follower.scheduler.advance(2 * MAX_WAIT_S)
+    assert len(follower.asked) == MAX_QUESTIONS
+    follower.answer(0, Failure(NotLeaderError()))
+    follower.scheduler.advance(0)
+    follower.answer(MAX_QUESTIONS, 7)
+    assert [*follower.answers] == [0, *range(MAX_QUESTIONS, 2 * MAX_QUESTIONS)]
+
+
+def test_a_leader_that_was_lost_is_not_asked_when_the_wait_is_over():
+    follower = Follower()
+    follower.read("a", 1, 2)
+    follower.reads.follow("")
+    follower.scheduler.advance(MAX_WAIT_S)
     assert follower.asked == ["a"]

@@ -29,7 +29,9 @@ from matchengine.replication.raft.proposals import (
     TransferLeadership,
 )
 from matchengine.replication.raft.raft import Raft
-from matchengine.replication.raft.ready import Accepted, Finished, Ready
+from matchengine.replication.raft.reads import MAX_ROUNDS
+from matchengine.replication.raft.ready import Accepted, Finished, ReadReady, Ready
+from matchengine.replication.raft.replication import MAX_HEARTBEATS
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.types import (
     Entry,
@@ -301,3 +303,28 @@ def test_the_sizes_of_entries_follow_every_change_of_the_log() -> None:
             held = log.slice(max(after + 1, log.first_index), log.last_index)
             assert log.size(after, log.last_index) == sum(len(e.data) + len(e.extensions) for e in held)
     assert log.first_index > 100
+
+
+def test_a_read_waits_for_distant_voters_answers_to_earlier_reads_only_until_the_next_tick() -> None:
+    bench = Bench().lead()
+    bench.take(AppendEntries)
+    reads = 2 * MAX_HEARTBEATS
+    for _ in range(reads):
+        bench.propose(Read())
+        bench.tick()
+    heartbeats = bench.take(AppendEntries, "n2")
+    assert {heartbeat.round for heartbeat in heartbeats} == set(range(1, reads + 1))
+    assert bench.keys not in bench.outcomes
+    bench.answer("n2", heartbeats[-1], AppendEntriesResponse(heartbeats[-1].term, 0, True))
+    assert isinstance(bench.outcomes[bench.keys], ReadReady)
+
+
+def test_a_silent_follower_gets_a_bounded_number_of_heartbeats_for_reads() -> None:
+    bench = Bench().lead()
+    bench.take(AppendEntries)
+    for _ in range(4 * MAX_ROUNDS):
+        bench.propose(Read())
+        bench.tick()
+        bench.accept("n2")
+    heartbeats = [request for request in bench.take(AppendEntries, "n3") if request.is_heartbeat]
+    assert len(heartbeats) == MAX_HEARTBEATS + MAX_ROUNDS

@@ -12,7 +12,7 @@ from matchengine.replication.raft.membership import Membership
 from matchengine.replication.raft.messages import AppendEntries, InstallSnapshot
 from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.quorum import is_quorum, majority, reached_by_majority
-from matchengine.replication.raft.reads import ReadRounds
+from matchengine.replication.raft.reads import MAX_ROUNDS, ReadRounds
 from matchengine.replication.raft.settings import FAST, HASHICORP, RaftConfig, Ticks, Timing
 from matchengine.replication.raft.types import (
     Configuration,
@@ -318,6 +318,17 @@ def test_many_reads_share_a_round() -> None:
     assert reads.confirm(1) == [(1, 7), (2, 7)]
     assert reads.can_begin
     assert reads.give_up() == [3, 4]
+
+
+def test_each_tick_lets_one_more_round_begin_up_to_a_bound() -> None:
+    reads = ReadRounds()
+    for key in range(2 * MAX_ROUNDS):
+        reads.add(key)
+        assert reads.can_begin == (key < 2)
+        reads.tick()
+        if reads.can_begin:
+            reads.begin(7)
+    assert reads.newest == MAX_ROUNDS
 
 
 def test_membership_history() -> None:

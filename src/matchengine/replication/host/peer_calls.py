@@ -143,7 +143,7 @@ class LeaderReader:
         self._timeout = LinkTimeout(silence_s)
         self._channel_to = channel_to
         self._is_closed = False
-        self._reads = SharedReads(self._start, soon)
+        self._reads = SharedReads(self._start, RUNNING_LOOP)
         #: The questions in flight, each with the address of its leader.
         self._questions: dict[asyncio.Task[int | Failure], str] = {}
 
@@ -189,7 +189,9 @@ class LeaderReader:
             raise_if_cancelled()
             if not is_timeout(error):
                 return Failure(NotLeaderError(why=_LOST_LEADER.format(address)))
-            self._timeout.expired()
+            # Questions that were in flight together have met the same silence, which doubles the timeout once.
+            if timeout_s >= self._timeout.limit_s():
+                self._timeout.expired()
             why = f"its leader at {address} is slow or silent, and has not confirmed the read in {timeout_s:g} s"
             return Failure(NotLeaderError(why=why))
         self._timeout.answered(loop.time() - asked_s)

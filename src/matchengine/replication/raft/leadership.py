@@ -426,6 +426,7 @@ class Leadership:
         if not self._hears_quorum():
             core.step_down("no majority of the voters has answered within the lease")
             return
+        self.reads.tick()
         # Also while entries are sent: their answers wait for the follower's disk, those to heartbeats do not.
         for progress in self.peers.values():
             if core.now >= progress.heartbeat_at:

@@ -2,7 +2,8 @@
 
 Rules of this file.  A read belongs to a round that begins after the read has arrived.  A round is confirmed once a
 majority of the voters has answered, in the current term, requests that were made after it began.  Many reads share a
-round.  Every request carries the number of the newest round, so any later one makes up for a lost heartbeat.
+round.  Every request carries the number of the newest round, so any later one makes up for a lost heartbeat.  A
+read waits for the answers to earlier rounds only until the next tick.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ import msgspec
 
 from matchengine.replication.raft.types import Index
 
-#: Two, so that the next round need not wait for the answers to the last one; more would only send more heartbeats.
-_MAX_ROUNDS = 2
+#: So many rounds begin without waiting for answers.  On a local network, more would only send more heartbeats.
+_PROMPT_ROUNDS = 2
+#: With one round for each tick of 10 ms, this fills a round trip of 320 ms.
+MAX_ROUNDS = 32
 
 
 class _Round(msgspec.Struct, frozen=True, gc=False):
@@ -26,21 +29,28 @@ class _Round(msgspec.Struct, frozen=True, gc=False):
 class ReadRounds:
     """The reads of one leader.  ``newest`` is the number of the newest round."""
 
-    __slots__ = ("_rounds", "_waiting", "newest")
+    __slots__ = ("_has_waited", "_rounds", "_waiting", "newest")
 
     def __init__(self) -> None:
         self.newest = 0
         self._waiting: list[int] = []
         self._rounds: deque[_Round] = deque()
+        #: Whether a tick has passed since the newest round began.
+        self._has_waited = False
 
     def add(self, key: int) -> None:
         """A read arrived."""
         self._waiting.append(key)
 
+    def tick(self) -> None:
+        """Let one more round begin, because the answers of distant voters would take a whole round trip."""
+        self._has_waited = True
+
     @property
     def can_begin(self) -> bool:
         """Whether reads wait for a round and one more may begin."""
-        return bool(self._waiting) and len(self._rounds) < _MAX_ROUNDS
+        max_rounds = MAX_ROUNDS if self._has_waited else _PROMPT_ROUNDS
+        return bool(self._waiting) and len(self._rounds) < max_rounds
 
     @property
     def are_unconfirmed(self) -> bool:
@@ -50,6 +60,7 @@ class ReadRounds:
     def begin(self, commit: Index) -> None:
         """Begin a round for all waiting reads; they may be served once ``commit`` is applied."""
         self.newest += 1
+        self._has_waited = False
         self._rounds.append(_Round(self.newest, commit, tuple(self._waiting)))
         # Later reads need a later round: the answers to this one may show a leadership that ended before they came.
         self._waiting.clear()

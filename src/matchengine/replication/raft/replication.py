@@ -11,6 +11,7 @@ from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.match_search import SearchPhase
 from matchengine.replication.raft.messages import AppendEntries, InstallSnapshot
 from matchengine.replication.raft.progress import Mode, Progress
+from matchengine.replication.raft.reads import MAX_ROUNDS
 from matchengine.replication.raft.types import SnapshotMeta
 
 #: How many heartbeats to one follower may be in flight.  Several, because one lost call must not look like a lost
@@ -144,7 +145,9 @@ def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> No
 
 def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
     """Send an empty append: it keeps the follower from standing, and its answer confirms ``read_round``."""
-    if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS:
+    # Each round of reads has a place of its own, or the rounds of one long round trip would take all places.
+    unanswered_rounds = min(max(read_round - progress.acked_round, 0), MAX_ROUNDS)
+    if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS + unanswered_rounds:
         progress.heartbeats_sent_at.append(core.now)
         progress.heartbeat_at = core.now + core.ticks.heartbeat_interval
         core.outbox.send(progress.server, AppendEntries(core.term, session=progress.session, round=read_round))

@@ -138,7 +138,7 @@ class _IngressNode:
         self._process = process
         self._network = network
         self.commands = _ObservedCommands(process)
-        self._reads = SharedReads(self._ask_leader, process.before_pump)
+        self._reads = SharedReads(self._ask_leader, Scheduler(process.before_pump, process.later, process.now_s))
 
     @property
     def is_leader(self) -> bool:
