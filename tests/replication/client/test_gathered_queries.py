@@ -62,16 +62,21 @@ async def test_a_query_never_joins_a_request_that_was_sent_before_it_began(nodes
     assert await asyncio.gather(*early, *late) == [b"old", b"old", b"new"]
 
 
-async def test_what_the_node_has_left_is_sent_again_unless_it_was_cancelled(nodes):
-    a, b, c, d = nodes.ask(b"a", b"b", b"c", b"d")
-    response = await nodes.expect(b"a", b"b", b"c", b"d")
+async def test_queries_that_a_response_lacks_go_singly_and_at_once_unless_they_were_cancelled(nodes):
+    a, b, c, d, e = nodes.ask(b"a", b"b", b"c", b"d", b"e")
+    response = await nodes.expect(b"a", b"b", b"c", b"d", b"e")
     d.cancel()
     response.set_result(QueryResponse(answers=[b"", b""], refusals={0: "no such key"}))
     with pytest.raises(RefusedError, match="no such key"):
         await a
     assert await b == b""
-    (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))
+    for_c = await nodes.expect(b"c")
+    (await nodes.expect(b"e")).set_result(QueryResponse(answer=b"E"))
+    assert await e == b"E"
+    for_c.set_result(QueryResponse(answer=b"C"))
     assert await c == b"C"
+    nodes.ask(b"f", b"g")
+    await nodes.expect(b"f", b"g")
 
 
 async def test_queries_that_an_older_node_ignores_are_sent_singly(nodes):

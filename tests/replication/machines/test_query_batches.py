@@ -14,7 +14,7 @@ from matchengine import Client, NoLeaderError, RefusedError, StoppedError
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.client.gathered_queries import MAX_QUERY_BYTES
-from matchengine.replication.ingress.query_batch import MAX_BATCH_BYTES, MAX_BATCH_S, answer_batch
+from matchengine.replication.ingress.query_batch import MAX_BATCH_BYTES, MAX_TURN_S, answer_batch
 from matchengine.replication.server import query_batches
 from matchengine.v1.machine_pb2 import QueryRequest
 from matchengine.v1.machine_pb2_grpc import MachineStub
@@ -24,8 +24,8 @@ COPY = b'["copy",[]]'
 
 @pytest.fixture
 def serving(single, monkeypatch):
-    """A node whose batches never run out of time, and a function that sends it one request."""
-    monkeypatch.setattr(query_batches, "perf_counter", lambda: 0)
+    """A node whose batches take a turn for each query, and a function that sends it one request."""
+    monkeypatch.setattr(query_batches, "perf_counter", count().__next__)
 
     @asynccontextmanager
     async def serve(**settings):
@@ -37,11 +37,49 @@ def serving(single, monkeypatch):
     return serve
 
 
-def test_a_batch_ends_after_its_time_or_size_but_has_at_least_one_answer():
-    assert answer_batch([b"a"] * 9, bytes.upper, count(0, 0.4 * MAX_BATCH_S).__next__) == ([b"A"] * 3, {})
-    assert answer_batch([b"a"] * 9, bytes.upper, count(0, 60).__next__) == ([b"A"], {})
+@pytest.mark.parametrize(("query_s", "expected"), [(0, "aaaaa"), (0.4 * MAX_TURN_S, "aaa|aa"), (60, "a|a|a|a|a")])
+async def test_all_queries_are_answered_and_the_loop_runs_between_slow_ones(query_s, expected):
+    events = []
+
+    def answer(query):
+        events.append("a")
+        return query.upper()
+
+    async def next_turn():
+        events.append("|")
+
+    assert await answer_batch([b"a"] * 5, answer, lambda: query_s * events.count("a"), next_turn) == ([b"A"] * 5, {})
+    assert "".join(events) == expected
+
+
+async def test_a_batch_ends_when_its_response_is_full():
     half = bytes(MAX_BATCH_BYTES // 2)
-    assert answer_batch([half] * 9, bytes, lambda: 0) == ([half] * 2, {})
+    assert await answer_batch([half] * 9, bytes, lambda: 0, None) == ([half] * 2, {})
+
+
+async def test_a_batch_continues_only_when_the_machine_is_readable(serving, monkeypatch):
+    async with serving() as (node, ask):
+        group = node._raft.group
+        loop = asyncio.get_running_loop()
+        reach = group.reach
+        was_readable = []
+
+        def query(_machine, _request):
+            was_readable.append(group.machine_is_readable)
+            loop.call_soon(group._copied.clear)
+            return b""
+
+        async def end_copy(index):
+            was_readable.append("waited")
+            group._copied.set()
+            await reach(index)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(Words, "query", query)
+            patch.setattr(group, "reach", end_copy)
+            assert len((await ask(COPY, COPY, COPY)).answers) == 3
+        group._copied.set()
+    assert was_readable[:5] == [True, "waited", True, "waited", True]
 
 
 @on_each_backend

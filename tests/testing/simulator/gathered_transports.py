@@ -10,7 +10,8 @@ from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.gathered_commands import BatchingStream
-from matchengine.replication.ingress.query_batch import MAX_BATCH_S, answer_batch
+from matchengine.replication.ingress.linearizable_read import wait_readable
+from matchengine.replication.ingress.query_batch import MAX_TURN_S, answer_batch
 from matchengine.replication.ingress.request_stream import RequestStream
 from matchengine.replication.server.applied_commands import AppliedCommands, memory_for
 from matchengine.replication.server.machine import accept_any
@@ -21,8 +22,11 @@ from matchengine.v1.machine_pb2 import QueryResponse
 
 #: The query that every node refuses.
 BAD_QUERY = -1
-#: A node has time for so many queries of a request.
-QUERIES_IN_TIME = 4
+#: A node answers so many queries of a request in one turn, and has room for so many in a response.
+QUERIES_IN_TURN = 2
+QUERIES_IN_RESPONSE = 4
+#: The time between two turns, in which commands can be executed.
+TURN_US = 2000
 #: The time between two responses, in which a fault can cut a batch in two.
 WRITE_US = 5000
 #: How long the answers to queries are on their way back.  Commands can end meanwhile, which a later read must see.
@@ -175,7 +179,16 @@ async def serve_queries(services, request):
 
     if not request.further or is_older(process):
         return QueryResponse(answer=answer(request.query))
-    clock = partial(next, count(step=MAX_BATCH_S / QUERIES_IN_TIME))
-    answers, errors = answer_batch((request.query, *request.further), answer, clock)
+
+    async def next_turn():
+        nonlocal index
+        has_come = SimulatedSignal()
+        process.context.timeline.after(TURN_US, process.enter, has_come.set)
+        await has_come.wait()
+        index = await wait_readable(services.node, index)
+
+    clock = partial(next, count(step=MAX_TURN_S / QUERIES_IN_TURN))
+    queries = (request.query, *request.further)[:QUERIES_IN_RESPONSE]
+    answers, errors = await answer_batch(queries, answer, clock, next_turn)
     process.context.count("queries left for a later request", 1 + len(request.further) - len(answers))
     return QueryResponse(answers=answers, refusals={position: str(error) for position, error in errors.items()})

@@ -61,6 +61,6 @@ GATHERING = (
     bug("answers from two entries share a position", "acknowledged commands kept",
         edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
     bug("the answers to a part of a request go to its last queries", "linearizable reads",
-        edited(GatheredQueries._send, {"zip(queries,": "zip(queries[-len(response.answers) :],"}),
+        edited(GatheredQueries._deliver, {"zip(queries,": "zip(queries[-len(answers) :],"}),
         "rightly|another query"),
 )  # fmt: skip

@@ -56,8 +56,8 @@ class GatheredQueries:
 
     def __init__(self, transport: QueryTransport) -> None:
         self._transport = transport
-        # A confirmation costs as much as dozens of queries.  With two requests in flight, callers would stay in two
-        # groups, and each group would pay for one.
+        # A confirmation costs as much as dozens of queries.  If a second request left at once, callers would stay in
+        # two groups, and each group would pay for one.
         self._gathering = Gathering(self._send, max_room=MAX_GATHERED, prompt_batches=1)
         self._callers = 0
         #: When each gathered request in flight was sent, oldest first.
@@ -100,27 +100,26 @@ class GatheredQueries:
         return bool(self._sent_s) and now_s - self._sent_s[0] >= ATTEMPT_S
 
     async def _send(self, queries: list[_Query]) -> Sequence[_Query]:
-        """Send one request; returns the queries that the node has left for a later one."""
-        first, *further = queries
+        """Send one request.  No query waits for a later batch, which could leave most of them unanswered again."""
         try:
-            response = await self._request(queries)
+            self._deliver(queries, await self._request(queries))
         except RefusedError:
-            if not further:
+            # Among several, any one may be at fault, as the first is if it raises at an older node.
+            if len(queries) == 1:
                 raise
-            # Any one of them may be at fault, as the first is if it raises at an older node.
             _send_singly(queries)
-            return ()
-        if not response.answers:
-            first.succeed(response.answer)
-            if further:  # the node is older, and has ignored them
-                self._met_older_node_s = asyncio.get_running_loop().time()
-                _send_singly(further)
-            return ()
+        return ()
+
+    def _deliver(self, queries: list[_Query], response: QueryResponse) -> None:
+        if len(queries) > 1 and not response.answers:
+            self._met_older_node_s = asyncio.get_running_loop().time()
+        answers = response.answers or [response.answer]
         for position, text in response.refusals.items():
             queries[position].fail(RefusedError(text))
-        for query, answer in zip(queries, response.answers, strict=False):
+        for query, answer in zip(queries, answers, strict=False):
             query.succeed(answer)
-        return queries[len(response.answers) :]
+        # The node is older, the response is full, or the client is at its quota of open calls.
+        _send_singly(queries[len(answers) :])
 
     async def _request(self, queries: list[_Query]) -> QueryResponse:
         first, *further = [query.data for query in queries]

@@ -1,31 +1,41 @@
-"""Answers the queries of one request, as far as that keeps the node's event loop free and the response small.
+"""Answers the queries of one request, and lets the node's event loop run between them.
 
-Rules of this file.  The first query always gets its outcome, so a client that asks again for the rest makes progress.
-A query that fails changes the outcome of no other.
+Rules of this file.  Each query sees a readable state that is no older than the read index.  The first query always gets
+its outcome, and a query that fails changes the outcome of no other.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from matchengine.errors import MatchEngineError
+from matchengine.replication.ingress.read_stream import MAX_UNSENT_BYTES
 
-#: No further query begins after this time, because heartbeats, commands and finished answers are waiting.
-MAX_BATCH_S: Final = 0.005
-#: Nor after answers of this size, so that the batches that a client has in flight fit into the buffer of its stream.
-MAX_BATCH_BYTES: Final = 512 * 1024
+#: After queries have run for this long, the next one waits for heartbeats, commands and other clients' reads.
+MAX_TURN_S: Final = 0.005
+#: No further query begins after answers of this size.  A response is one message, which the node holds in memory.
+MAX_BATCH_BYTES: Final = MAX_UNSENT_BYTES
 
 
-def answer_batch(
-    queries: Iterable[bytes], answer: Callable[[bytes], bytes], clock: Callable[[], float]
+async def answer_batch(
+    queries: Iterable[bytes],
+    answer: Callable[[bytes], bytes],
+    clock: Callable[[], float],
+    next_turn: Callable[[], Awaitable[None]],
 ) -> tuple[list[bytes], dict[int, MatchEngineError]]:
-    """The answers to the first of ``queries``, and the errors by position.  A query with an error has ``b""``."""
+    """The answers to ``queries`` as far as they fit into a response, and the errors by position.
+
+    A query with an error has ``b""``.  The machine must be readable at the call, and whenever ``next_turn()`` returns.
+    """
     answers: list[bytes] = []
     errors: dict[int, MatchEngineError] = {}
     size = 0
-    end_s = clock() + MAX_BATCH_S
+    turn_end_s = clock() + MAX_TURN_S
     for position, query in enumerate(queries):
+        if position and clock() >= turn_end_s:
+            await next_turn()
+            turn_end_s = clock() + MAX_TURN_S
         try:
             found = answer(query)
             size += len(found)
@@ -34,6 +44,6 @@ def answer_batch(
             errors[position] = error
             size += len(str(error))
         answers.append(found)
-        if size >= MAX_BATCH_BYTES or clock() >= end_s:
+        if size >= MAX_BATCH_BYTES:
             break
     return answers, errors

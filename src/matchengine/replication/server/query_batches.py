@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Collection
 from time import perf_counter
 from typing import TYPE_CHECKING, Final
@@ -30,8 +31,16 @@ async def serve_batch(node: RaftNode, request: QueryRequest, answer: Callable[[b
     client = CLIENT.get()
     with limits.further_calls(client, len(request.further)) as admitted:
         index = await node.read_index()
-        answers, errors = answer_batch((request.query, *request.further[:admitted]), answer, perf_counter)
-    limits.charge(client, (len(answers) - 1) * _FURTHER_QUERY)
+
+        async def next_turn() -> None:
+            nonlocal index
+            await asyncio.sleep(0)
+            index = await node.wait_applied(index)  # a command or a snapshot may have begun meanwhile
+
+        # Before the work, because a client can cancel its request between two turns.
+        limits.charge(client, admitted * _FURTHER_QUERY)
+        queries = (request.query, *request.further[:admitted])
+        answers, errors = await answer_batch(queries, answer, perf_counter, next_turn)
     _count(node, len(answers), errors.values())
     # An exception's text may have lone surrogates, which protobuf refuses.
     refusals = {position: str(error).encode(errors="replace").decode() for position, error in errors.items()}
