@@ -22,6 +22,7 @@ from benchmarks import (
     callers,
     costs,
     counts,
+    distance,
     engines,
     etcd,
     fix,
@@ -55,6 +56,7 @@ GROUPS = {
         "fix": fix.orders,
         "single": single_orders.clients,
         "latency": latency.curves,
+        "distance": distance.round_trips,
         "batches": batches.cluster,
         "failover": recovery.failover,
         "book": recovery.large_book,
@@ -90,7 +92,9 @@ _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
 #: These parts bring candles, orders or commands of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses")
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses", "distance")
+#: The figures of these parts vary so little that their third digit counts.
+_PRECISE = (COSTS, "distance")
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -153,7 +157,7 @@ def _table(record: Record, part: str) -> str:
     samples = record.samples(part)
     if part == COUNTS:
         return counts.tables(samples)
-    return table(samples, digits=3 if part == COSTS else 2)
+    return table(samples, digits=3 if part in _PRECISE else 2)
 
 
 def _draw(record: Record, path: Path) -> None:
@@ -218,6 +222,8 @@ def main(arguments: list[str]) -> None:
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )
+    elif all(part in _WITHOUT_FLOW for part in options.parts):
+        plan = Plan(generated_flow(0), options.beside)  # preparing the full flow takes half a minute
     else:
         plan = Plan(full_flow(ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")), options.beside)
     setup = {"machine": _machine(), "flow": plan.flow.name, "--beside": plan.beside and plan.beside.name}

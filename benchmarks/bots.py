@@ -213,7 +213,7 @@ class BotVenue:
         await self.client.set_assets(SYMBOL, *_ASSETS, fee_account=_FEE_ACCOUNT, max_fee=1000)
         await self.client.set_rules(SYMBOL, maker_fee=1000, taker_fee=1000)
 
-    async def _fund(self, accounts: Sequence[int]) -> None:
+    async def fund(self, accounts: Sequence[int]) -> None:
         await self.client.fund(fundings.deposit(each, asset, _FUNDS) for each in accounts for asset in _ASSETS)
 
     @asynccontextmanager
@@ -232,7 +232,7 @@ class BotVenue:
             else:
                 options += _MANY_CLIENTS
             with running_gateway(self.cluster, self.release, "web", *options) as gateway:
-                await self._fund(accounts)
+                await self.fund(accounts)
                 orders = await asyncio.gather(
                     *(_open_account(self.client, self._INSTRUMENT, each) for each in accounts)
                 )
@@ -253,8 +253,8 @@ class FuturesVenue(BotVenue):
         accounts = {"fund_account": _FEE_ACCOUNT + 1, "fee_account": _FEE_ACCOUNT}
         await self.client.list_contract(self._INSTRUMENT, "1", "1", asset=_CASH, **accounts)
 
-    async def _fund(self, accounts: Sequence[int]) -> None:
-        await super()._fund(accounts)
+    async def fund(self, accounts: Sequence[int]) -> None:
+        await super().fund(accounts)
         transfer = pb.FuturesTransfer(amount=_FUNDS)
         await self.client.send([pb.Command(account=each, futures_transfer=transfer) for each in accounts])
 

@@ -175,6 +175,13 @@ async def program(module: str, *arguments: str) -> AsyncIterator[Popen]:
 
 
 @asynccontextmanager
+async def slow_links(targets: list[str], round_trip_s: float) -> AsyncIterator[list[str]]:
+    """The address of a link to each target.  The links have their own process, because a load would delay them."""
+    async with program("links", str(round_trip_s), *targets) as process:
+        yield (await asyncio.to_thread(process.stdout.readline)).decode().split()
+
+
+@asynccontextmanager
 async def batch_client(cluster: LocalCluster, preparation: list[bytes], window: int = WINDOW) -> AsyncIterator[Client]:
     """A client that has sent the preparation, but for the first instrument, which every cluster has.
 

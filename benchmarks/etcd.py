@@ -6,10 +6,10 @@ import asyncio
 import json
 import subprocess
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import asynccontextmanager, closing, nullcontext, suppress
 from http.client import HTTPConnection
 
-from benchmarks.cluster import Plan, Rows, quiet_directory, running_cluster
+from benchmarks.cluster import Plan, Rows, quiet_directory, running_cluster, slow_links
 from benchmarks.flow import ROOT
 from benchmarks.pages import MEDIAN, Figures
 from matchengine.cluster.processes import ChildProcess, free_addresses
@@ -55,16 +55,25 @@ async def _write(plan: Plan, protocol: str, address: str, clients: int) -> Figur
 
 
 @asynccontextmanager
-async def etcd_leader() -> AsyncIterator[str]:
-    """The address of the leader of three new nodes, which have etcd's defaults."""
+async def etcd_leader(round_trip_s: float = 0) -> AsyncIterator[str]:
+    """The address of the leader of three new nodes, which have etcd's defaults and this round trip between them."""
+    targets = free_addresses(3)
+    links = slow_links(targets, round_trip_s) if round_trip_s else nullcontext(targets)
+    async with links as advertised, _leader_of(targets, advertised) as leader:
+        yield leader
+
+
+@asynccontextmanager
+async def _leader_of(targets: list[str], advertised: list[str]) -> AsyncIterator[str]:
+    """The nodes listen for each other at the ``targets``, and call each other at the ``advertised`` addresses."""
     addresses = free_addresses(3)
-    peers = {f"node{number}": f"http://{address}" for number, address in enumerate(free_addresses(3), 1)}
+    peers = {f"node{number}": f"http://{address}" for number, address in enumerate(advertised, 1)}
     members = ",".join(f"{name}={peer}" for name, peer in peers.items())
     with quiet_directory() as directory:
         nodes = []
-        for (name, peer), address in zip(peers.items(), addresses, strict=True):
+        for (name, peer), target, address in zip(peers.items(), targets, addresses, strict=True):
             flags = [f"--name={name}", f"--data-dir={directory / name}", f"--initial-cluster={members}"]
-            flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+            flags += [f"--listen-peer-urls=http://{target}", f"--initial-advertise-peer-urls={peer}"]
             flags += [f"--listen-client-urls=http://{address}", f"--advertise-client-urls=http://{address}"]
             nodes.append(ChildProcess(name, [str(_ETCD), *flags], directory / f"{name}.log"))
         try:

@@ -18,7 +18,7 @@ from benchmarks.gateways import running_gateway
 from benchmarks.loops import Caller, closed_loop
 from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
-from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.times import format_time
 
@@ -65,14 +65,21 @@ async def sessions(
     count: int, backend: ClusterEngine = ClusterEngine.MATCHENGINE, release: Release = THIS
 ) -> AsyncIterator[list[Caller]]:
     """A caller for each session of a new gateway and new nodes.  A caller can have several orders in flight."""
-    accounts = range(1, count + 1)
-    options = (f"--session=S{account}={account}" for account in accounts)
     async with running_cluster(backend, release=release) as (cluster, client):
         await client.close()  # its keep-alives would be work for the nodes
-        with running_gateway(cluster, release, "fix", *options) as gateway:
-            connected = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
-            await asyncio.gather(*(session.logged_on.wait() for session in connected))
-            yield [session.order for session in connected]
+        async with sessions_at(cluster, count, release) as callers:
+            yield callers
+
+
+@asynccontextmanager
+async def sessions_at(cluster: LocalCluster, count: int, release: Release = THIS) -> AsyncIterator[list[Caller]]:
+    """As :func:`sessions`, at nodes that are running.  The accounts are numbered from 1."""
+    accounts = range(1, count + 1)
+    options = (f"--session=S{account}={account}" for account in accounts)
+    with running_gateway(cluster, release, "fix", *options) as gateway:
+        connected = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
+        await asyncio.gather(*(session.logged_on.wait() for session in connected))
+        yield [session.order for session in connected]
 
 
 async def _loads(plan: Plan, release: Release) -> dict[str, Figures]:

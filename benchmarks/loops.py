@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import count
+from itertools import accumulate, count
 from typing import TYPE_CHECKING
 
 from benchmarks.pages import MEDIAN, OFFERED, P99, Figures
@@ -47,19 +48,22 @@ async def closed_loop(plan: Plan, callers: Sequence[Caller], unit: str = "orders
     return {f"{unit}/s": len(took_ms) / (time.perf_counter() - begin)} | percentiles(took_ms)
 
 
-async def open_loop(plan: Plan, callers: Sequence[Caller], rate: float) -> Figures:
+async def open_loop(plan: Plan, callers: Sequence[Caller], rate: float, *, is_random: bool = False) -> Figures:
     """The latency after the warm-up, when ``rate`` requests are due each second, whatever the responses do.
 
     Latency counts from the due time, so it includes the wait for a free caller.  Every request is sent and awaited.
+    The intervals are equal, or with ``is_random`` those of independent clients (a Poisson process).
     """
-    start = time.perf_counter()
     warm_up, measured = round(rate * plan.warm_up_s), max(1, round(rate * plan.seconds))
+    chance = random.Random(plan.round)
+    intervals_s = [chance.expovariate(rate) if is_random else 1 / rate for _ in range(warm_up + measured - 1)]
+    due_s = [*accumulate(intervals_s, initial=time.perf_counter())]
     due: asyncio.Queue[int | None] = asyncio.Queue()
     took_ms: list[float] = []
 
     async def schedule() -> None:
         for position in range(warm_up + measured):
-            while (wait_s := start + position / rate - time.perf_counter()) > 0:  # noqa: ASYNC110 - timers are coarse
+            while (wait_s := due_s[position] - time.perf_counter()) > 0:  # noqa: ASYNC110 - timers are coarse
                 await asyncio.sleep(max(wait_s, _TICK_S))
             due.put_nowait(position)
         for _ in callers:
@@ -69,7 +73,7 @@ async def open_loop(plan: Plan, callers: Sequence[Caller], rate: float) -> Figur
         while (position := await due.get()) is not None:
             await send(next(_numbers))
             if position >= warm_up:
-                took_ms.append(elapsed_ms(start + position / rate))
+                took_ms.append(elapsed_ms(due_s[position]))
 
     await asyncio.gather(schedule(), *map(call, callers))
     return {OFFERED: rate} | percentiles(took_ms)

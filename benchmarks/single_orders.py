@@ -16,9 +16,10 @@ from matchengine.exchange.codec import unpack_answer
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
 
-async def order(client: ExchangeClient, number: int) -> None:
+async def order(client: ExchangeClient, number: int, request_id: str | None = None) -> None:
     """Send an order for one lot at 100 with this id, a buy if it is odd, and return when it is accepted."""
-    report, *_ = await client.new_order(SYMBOL, BUY if number % 2 else SELL, "1", "100", cl_ord_id=number)
+    side = BUY if number % 2 else SELL
+    report, *_ = await client.new_order(SYMBOL, side, "1", "100", cl_ord_id=number, request_id=request_id)
     if report.exec_type != "0":
         raise RuntimeError(f"order {number} was rejected: {report.reason}")
 

@@ -9,7 +9,19 @@ from dataclasses import replace
 
 import pytest
 from benchmarks import __main__ as bench
-from benchmarks import cluster, deep_flow, flow, futures, futures_flow, history, loops, pages, releases, word_tracker
+from benchmarks import (
+    cluster,
+    deep_flow,
+    distance,
+    flow,
+    futures,
+    futures_flow,
+    history,
+    loops,
+    pages,
+    releases,
+    word_tracker,
+)
 from benchmarks.peers import PEER_RATIOS
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
@@ -136,6 +148,21 @@ async def test_an_open_loop_counts_the_wait_for_a_slow_server():
     figures = await loops.open_loop(cluster.Plan(flow.generated_flow(0), seconds=0.01), [slow], 1000)
     assert len(set(numbers)) == 12  # two are the warm-up
     assert figures[pages.P99] > 90 and figures[pages.MEDIAN] > 60
+
+
+async def test_the_distance_has_a_column_for_each_program_and_names_one_that_is_missing(monkeypatch):
+    async def ours(backend, _plan):
+        return {"a write": 1.1, f"an order at {backend}": 1.2}
+
+    monkeypatch.setattr(distance, "_ours", ours)
+    monkeypatch.setattr(distance, "has_etcd", lambda: False)
+    plan = cluster.Plan(flow.generated_flow(0), round=2)
+    assert [row async for row in distance.round_trips(plan)] == [
+        ("etcd", distance.NEEDS_ETCD),
+        ("a write", {"native backend": 1.1, "HashiCorp backend": 1.1}),
+        ("an order at matchengine", {"native backend": 1.2}),
+        ("an order at hashicorp", {"HashiCorp backend": 1.2}),
+    ]
 
 
 def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
