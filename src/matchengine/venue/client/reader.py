@@ -58,7 +58,8 @@ class ExchangeReader:
 
     The reader needs no session.  It reads from the cluster's non-voters, or from the leader while no non-voter is up to
     date.  With a single address or ``prefer_nonvoters=False``, it reads from ``addresses``, and from other members only
-    while those fail.  Concurrent reads share messages.
+    while those fail.  Nodes that are much further away than the nearest are only a fallback.  Concurrent reads share
+    messages.
 
     Reads raise RefusedError for an invalid request, NoLeaderError if no node responds within ``timeout_s``,
     WrongClusterError if the nodes belong to another cluster, and NodeTooOldError if they need an upgrade.  A gateway
