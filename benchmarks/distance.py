@@ -14,7 +14,7 @@ from benchmarks.callers_pass import Assign, Texts
 from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, can_run, program, quiet_directory, slow_links
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.flow import SYMBOL
-from benchmarks.loops import Caller, open_loop
+from benchmarks.loops import Caller, first_requests, open_loop
 from benchmarks.pages import MEDIAN, Figures
 from benchmarks.releases import THIS
 from benchmarks.single_orders import order
@@ -54,6 +54,7 @@ async def round_trips(plan: Plan) -> Rows:
 
 async def _measure(plan: Plan, call: str, callers: Sequence[Caller], rates: Sequence[int] = _RATES) -> dict[str, float]:
     """The median latency in round trips, by row."""
+    await first_requests(callers)
     medians = {}
     for rate in rates:
         figures = await open_loop(plan, callers, rate, is_random=True)
@@ -69,7 +70,6 @@ async def _etcd(plan: Plan) -> dict[str, float] | str:
         async def put(number: int) -> None:
             await client.put(_key(number).encode(), _VALUE.encode())
 
-        await put(0)
         return await _measure(plan, _WRITE, [put] * _IN_FLIGHT)
 
 
@@ -96,7 +96,6 @@ async def _writes(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
         async def write(number: int) -> None:
             await client.apply(Assign(_key(number), _VALUE))
 
-        await write(0)
         return await _measure(plan, _WRITE, [write] * _IN_FLIGHT)
 
 

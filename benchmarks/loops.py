@@ -30,6 +30,11 @@ def percentiles(took_ms: list[float]) -> Figures:
     return {MEDIAN: ordered[len(ordered) // 2], P99: ordered[len(ordered) * 99 // 100]}
 
 
+async def first_requests(callers: Sequence[Caller]) -> None:
+    """Let each distinct caller make one request, because a first request may have to set something up."""
+    await asyncio.gather(*(send(next(_numbers)) for send in set(callers)))
+
+
 async def closed_loop(plan: Plan, callers: Sequence[Caller], unit: str = "orders") -> Figures:
     """The rate and the latency after the warm-up.  Each caller sends its next request when the last has succeeded."""
     begin = time.perf_counter() + plan.warm_up_s
