@@ -1,6 +1,7 @@
 """Batches of commands at real nodes: from a client, from a follower, and written by hand."""
 
 import asyncio
+from types import SimpleNamespace
 
 import grpc
 import pytest
@@ -18,6 +19,7 @@ from matchengine.replication.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
+from matchengine.replication.sessions.costs import CommandCosts
 from matchengine.service import InvalidArgumentError
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
@@ -100,6 +102,7 @@ def test_a_long_batch_pauses_and_the_program_may_change_a_class_meanwhile(change
             self.fees["a"][0] += changes
 
     machine = SessionMachine(Shop())
+    machine.time_commands(SimpleNamespace(is_over=lambda: machine.inner.executed == 64), CommandCosts(lambda: 0.0))
     machine.apply([Entry(1, 1, data=raise_levels_envelope(Levels(7, 0))), Entry(2, 1, data=open_envelope("", 9))])
     payloads = [b"false"] * 99 + [b"true" if changes_its_class else b"false"]
     commands = [SessionCommand(9, sequence, 0, each) for sequence, each in enumerate(payloads, 1)]

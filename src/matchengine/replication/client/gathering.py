@@ -12,6 +12,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from math import inf
+from sys import maxsize
 from typing import Any, Final, Generic, TypeVar
 
 from matchengine.errors import MatchEngineError, StoppedError
@@ -59,6 +60,7 @@ class Gathering(Generic[C]):
 
     Batches that queue inside ``send`` would each take a round trip, while their calls could have shared one.  So
     ``max_in_flight`` must not exceed what ``send`` passes on at once, and no batch follows while it ``is_blocked``.
+    All batches in flight together hold at most ``max_calls()``.
     """
 
     def __init__(
@@ -69,11 +71,13 @@ class Gathering(Generic[C]):
         max_in_flight: int = MAX_IN_FLIGHT,
         prompt_batches: int = PROMPT_BATCHES,
         is_blocked: Callable[[], bool] = lambda: False,
+        max_calls: Callable[[], int] = lambda: maxsize,
     ) -> None:
         self._send_together = send
         self._max_in_flight = min(max_in_flight, MAX_IN_FLIGHT)
         self._prompt_batches = prompt_batches
         self._is_blocked = is_blocked
+        self._max_calls = max_calls
         self._max_room = max_room
         self._waiting: deque[C] = deque()
         #: How much of a batch those need.
@@ -81,6 +85,7 @@ class Gathering(Generic[C]):
         self._in_flight: dict[asyncio.Task[None], list[C]] = {}
         #: How much room those batches take, each at most that of a full one.
         self._room_in_flight = 0.0
+        self._calls_in_flight = 0
         #: How many of those tasks have not begun to run.
         self._starting = 0
         self._is_sending_soon = False
@@ -137,6 +142,8 @@ class Gathering(Generic[C]):
         is_due = in_flight < self._prompt_batches or self._has_waited or self._needed >= self._max_room
         if not is_due or in_flight >= self._max_in_flight:
             return False
+        if self._calls_in_flight + min(len(self._waiting), self._max_room) > self._max_calls():
+            return False
         room = self._room_in_flight + min(self._needed, self._max_room)
         return room <= _MAX_FULL_IN_FLIGHT * self._max_room and not self._is_blocked()
 
@@ -163,6 +170,7 @@ class Gathering(Generic[C]):
         while self._waiting and self._may_send() and (callers := self._next_callers()):
             self._starting += 1
             self._room_in_flight += self._room_of(callers)
+            self._calls_in_flight += len(callers)
             self._last_sent_s = loop.time()
             self._end_wait()
             task = loop.create_task(self._execute(callers))
@@ -178,7 +186,8 @@ class Gathering(Generic[C]):
         """The callers that are sent together, without those that have given up."""
         callers: list[C] = []
         room = self._max_room
-        while self._waiting and (self._waiting[0].room <= room or not callers):
+        max_calls = self._max_calls()
+        while self._waiting and len(callers) < max_calls and (self._waiting[0].room <= room or not callers):
             caller = self._waiting.popleft()
             self._needed -= caller.room
             if not caller.future.done():
@@ -201,6 +210,7 @@ class Gathering(Generic[C]):
         """Free the batch's place.  The task cannot do that itself: an eager one may end before it has the place."""
         callers = self._in_flight.pop(task)
         self._room_in_flight -= self._room_of(callers)
+        self._calls_in_flight -= len(callers)
         if task.cancelled():  # gRPC cancels the calls of a channel that is closed
             for caller in callers:
                 caller.fail(StoppedError("the client was closed"))

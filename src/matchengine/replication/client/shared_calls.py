@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from copy import copy
 from math import inf
+from sys import maxsize
 from typing import Final, Generic, TypeVar
 
 from matchengine.errors import NotSentError
@@ -18,6 +19,7 @@ from matchengine.replication.client.gathering import Call, Gathering
 from matchengine.replication.client.shared_reads import rpc_error
 from matchengine.replication.client.single_commands import error_of
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
+from matchengine.replication.sessions.costs import MIN_WINDOW
 from matchengine.v1 import machine_pb2 as pb
 
 Q = TypeVar("Q", pb.ExecuteRequest, pb.ForwardRequest)
@@ -43,7 +45,11 @@ class SharedCalls(Generic[Q]):
 
     def __init__(self, call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]]) -> None:
         self._call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]] = call
-        self._gathering: Gathering[_Caller[Q]] = Gathering(self._send, max_room=MAX_BATCH_COMMANDS)
+        self._gathering: Gathering[_Caller[Q]] = Gathering(
+            self._send, max_room=MAX_BATCH_COMMANDS, max_calls=lambda: self._window
+        )
+        #: How many commands the leader wants in flight.
+        self._window = MIN_WINDOW
         self._in_flight_bytes = 0
         #: Held by the call that is next to be sent.
         self._turn = asyncio.Lock()
@@ -68,6 +74,7 @@ class SharedCalls(Generic[Q]):
 
         async with self._on_link(sum(caller.size_bytes for caller in callers)):
             response = await self._call(make_request)
+        self._window = response.window or maxsize
         results = response.results or [pb.ExecuteResult(answer=response.answer)]
         for caller, result in zip(sent, results, strict=False):
             if result.code:

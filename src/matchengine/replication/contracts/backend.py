@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
@@ -121,6 +122,9 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
 
 class Listener(Protocol):
     """The callbacks of a backend's owner, on the node's thread."""
+
+    #: Bounds the steps in which the backend applies entries.
+    step_timer: StepTimer
 
     def now_ns(self) -> int:
         """The stamp for an entry, in nanoseconds since the Unix epoch; 0 for none.  A backend has no other clock."""

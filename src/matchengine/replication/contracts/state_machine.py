@@ -61,7 +61,7 @@ class Execution(Protocol):
         """Work for at most a few milliseconds; None while there is more to do.
 
         The last step returns the answer in chunks of at most about 1 MiB; their concatenation is what ``apply``
-        would have returned.  How much one step does is counted in work, never measured by a clock.
+        would have returned.  Where the steps end must not change the answer or the state.
         """
         ...
 

@@ -11,6 +11,7 @@ import logging
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from functools import partial
+from time import perf_counter
 from typing import Any, TypeVar
 
 import grpc
@@ -22,8 +23,9 @@ from matchengine.replication.backends.choose import make_backend
 from matchengine.replication.backends.cluster_identity import keep_identity
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
-from matchengine.replication.contracts.program_context import ProgramContext, in_context
+from matchengine.replication.contracts.program_context import ContextFree, ProgramContext, in_context
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.host.clock_watch import ClockWatch, GivenClock
 from matchengine.replication.host.diverged_mark import require_unmarked
 from matchengine.replication.host.feature_levels import FeatureLevels
@@ -43,12 +45,25 @@ from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, Server, ServerId, Term
 from matchengine.replication.sessions import SessionCommand, SessionMachine
+from matchengine.replication.sessions.costs import CommandCosts
 from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.util.shielding import shield
 
 logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
+
+
+def _timer_for(machine: StateMachine) -> StepTimer:
+    """Times a user's commands.  The exchange bounds its steps by their work, and needs no pauses."""
+    is_program = machine.is_program if isinstance(machine, SessionMachine) else not isinstance(machine, ContextFree)
+    if not is_program:
+        return StepTimer()
+    # Not the loop's clock, which may stand still during a turn.
+    timer = StepTimer(perf_counter, RUNNING_LOOP.later)
+    if isinstance(machine, SessionMachine):
+        machine.time_commands(timer, CommandCosts(perf_counter))
+    return timer
 
 
 class Group:
@@ -69,6 +84,7 @@ class Group:
         self.probes = LinkProbes(self)
         measurements = Measurements()
         self.measurements = measurements if config.metrics else None
+        self.step_timer = _timer_for(machine)
         if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
             self.context = machine.context
             machine = MeasuredMachine(machine, measurements, self._before_snapshot)

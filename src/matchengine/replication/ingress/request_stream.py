@@ -50,7 +50,8 @@ class RequestStream(Generic[Q, R]):
     """One stream.  :meth:`read` and :meth:`write` run side by side; when :meth:`write` ends, the stream has ended.
 
     ``end`` is what ``transport`` gives after the last request.  ``memory`` is shared by all calls of the client,
-    and ``memory_for`` says how many of its bytes a request takes.
+    and ``memory_for`` says how many of its bytes a request takes.  ``commands_in`` says how many commands it has,
+    and ``window_of`` how many may be unanswered with it, or 0 for any number.
     """
 
     def __init__(
@@ -61,14 +62,20 @@ class RequestStream(Generic[Q, R]):
         new_signal: Callable[[], Signal],
         memory: RequestMemory,
         memory_for: Callable[[Q], int] = message_bytes,
+        *,
+        commands_in: Callable[[Q], int] = lambda _: 1,
+        window_of: Callable[[Q], int] = lambda _: 0,
     ) -> None:
         self._commands = commands
         self._transport = transport
         self._end = end
         self._memory = memory
         self._memory_for = memory_for
+        self._commands_in = commands_in
+        self._window_of = window_of
         self._unanswered: deque[_Proposed[Q]] = deque()
         self._unanswered_bytes = 0
+        self._unanswered_commands = 0
         self._has_ended = False
         self._failure: Exception | None = None
         #: For the writer: there is something to answer or room for it, or nothing more will come.
@@ -90,7 +97,7 @@ class RequestStream(Generic[Q, R]):
         size = self._memory_for(request)
         self._memory.hold(size)
         try:
-            while not self._has_room(size):
+            while not self._has_room(request, size):
                 self._freed.clear()
                 self._memory.on_room(self._freed.set)
                 await self._freed.wait()
@@ -105,14 +112,18 @@ class RequestStream(Generic[Q, R]):
             raise
         self._unanswered.append(_Proposed(request, size, outcome))
         self._unanswered_bytes += size
+        self._unanswered_commands += self._commands_in(request)
         self._arrived.set()
 
-    def _has_room(self, size: int) -> bool:
+    def _has_room(self, request: Q, size: int) -> bool:
         """Whether a request of ``size`` bytes may be proposed; one that is larger than the bound goes alone."""
         if not self._memory.has_room(size):
             return False
         if not self._unanswered:
             return True
+        window = self._window_of(request)
+        if window and self._unanswered_commands + self._commands_in(request) > window:
+            return False
         return len(self._unanswered) < MAX_OUTSTANDING and self._unanswered_bytes + size <= MAX_OUTSTANDING_BYTES
 
     async def write(self) -> None:
@@ -126,6 +137,7 @@ class RequestStream(Generic[Q, R]):
             await self._answer(first.request, await first.outcome)
             self._unanswered.popleft()
             self._unanswered_bytes -= first.size
+            self._unanswered_commands -= self._commands_in(first.request)
             self._memory.give_back(first.size)
             self._freed.set()
         if self._failure is not None:

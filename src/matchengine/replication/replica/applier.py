@@ -5,7 +5,8 @@ committed entries wait meanwhile.  They do not wait for a finished snapshot to b
 of the machine's keeper, unless that is overfull.  Reads wait for ``snapshot`` and ``restore`` as well.
 
 An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
-waits for the end of the command, except a restore, which abandons it.
+waits for the end of the command, except a restore, which abandons it.  The timer ends a step of slow commands, also
+between two entries, and puts off the next one.
 
 A state that no snapshot can hold is still right, and the log can make it again.  So UnstorableStateError stops nothing:
 the log is kept, and the next snapshot that is due is tried as usual.
@@ -30,6 +31,7 @@ from matchengine.replication.contracts.state_machine import (
     answers_of,
     bytes_to_copy,
 )
+from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
@@ -73,6 +75,7 @@ class Applier:
     ``on_captured()`` is called when a snapshot's state is frozen or unstorable, and entries are applied again.
     ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
     ``may_snapshot`` can put off a snapshot that is due; see :class:`contracts.backend.Listener`.
+    Without a ``timer``, steps are bounded by their work alone.
     """
 
     def __init__(
@@ -91,6 +94,7 @@ class Applier:
         on_captured: Callable[[], None] = lambda: None,
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
         may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
+        timer: StepTimer | None = None,
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
@@ -107,6 +111,7 @@ class Applier:
         self._on_captured = on_captured
         self._on_snapshot_fault = on_snapshot_fault
         self._may_snapshot = may_snapshot
+        self._timer = timer or StepTimer()
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
@@ -161,7 +166,8 @@ class Applier:
 
     def apply(self, entries: tuple[Entry, ...]) -> None:
         """Apply committed entries now, or after the work that is in progress."""
-        if self._begun is not None or self._queue or self._pausing or self._stands_still:
+        is_busy = self._begun is not None or self._pausing or self._timer.is_pausing
+        if is_busy or self._queue or self._stands_still:
             self._queue.append(entries)
             self._ask_for_more()
         else:
@@ -170,6 +176,8 @@ class Applier:
     def go_on(self) -> None:
         """Do the next step of the waiting work."""
         self._more_asked = False
+        if self._timer.is_pausing:
+            return
         if self._begun is not None:
             self._execute(self._begun.entries, self._begun.execution)
         elif self._pausing:
@@ -181,6 +189,8 @@ class Applier:
     @property
     def has_more(self) -> bool:
         """Whether :meth:`go_on` has something to do."""
+        if self._timer.is_pausing:
+            return False
         return self._begun is not None or self._pausing or (bool(self._queue) and not self._stands_still)
 
     @property
@@ -199,6 +209,10 @@ class Applier:
             self._more_asked = True
             self._on_more()
 
+    def _resume(self) -> None:
+        self._more_asked = False  # the owner may have found nothing to do during the pause
+        self._ask_for_more()
+
     def _apply(self, entries: tuple[Entry, ...]) -> None:
         if not self.applied and not self._keep(self._keeper.resume):
             return
@@ -206,11 +220,13 @@ class Applier:
             self._execute(entries)
             return
         commands = [e for e in entries if e.type is EntryType.COMMAND]
+        self._timer.begin()
         try:
             results = answers_of(self._machine, commands) if commands else ()
         except Exception as error:  # noqa: BLE001 - after any error the state may differ from the other replicas'
             self._on_error(error)
             return
+        self._timer.end(self._resume)
         self._passed(entries, _with_gaps(entries, commands, results))
 
     def _execute(self, entries: tuple[Entry, ...], execution: Execution | None = None) -> None:
@@ -221,6 +237,7 @@ class Applier:
         assert self._interruptible is not None
         begin, results, is_paused = self._interruptible.begin, list[Answer](), False
         room = _ANSWER_BYTES if execution is None else 0
+        self._timer.begin()
         try:
             for entry in entries:
                 if entry.type is not EntryType.COMMAND:
@@ -233,12 +250,13 @@ class Applier:
                 execution = None
                 results.append(chunks[0] if len(chunks) == 1 else chunks)
                 room -= sum(map(len, chunks)) + _EXPANDED_WEIGHT * self._expanded_size(entry)
-                if room <= 0:
+                if room <= 0 or self._timer.is_over():
                     is_paused = True
                     break
         except Exception as error:  # noqa: BLE001 - as in _apply
             self._on_error(error)
             return
+        self._timer.end(self._resume)
         if is_paused or execution is not None:
             entries = self._interrupted(entries, len(results), execution)
         if results:

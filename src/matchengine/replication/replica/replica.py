@@ -20,6 +20,7 @@ from matchengine.errors import (
 )
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle, refusal_error
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.messages import (
     Answered,
@@ -87,7 +88,8 @@ class Replica:
 
     ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the log, about
     elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets each
-    change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`.
+    change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`, and for ``timer``
+    see :class:`Applier`.
     """
 
     def __init__(
@@ -109,6 +111,7 @@ class Replica:
         on_notice: Callable[[str], None] = lambda _: None,
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
         may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
+        timer: StepTimer | None = None,
     ) -> None:
         self._raft = Raft(config, restored, rng)
         #: The state of the core, for checkers to read after each step.
@@ -141,6 +144,7 @@ class Replica:
             on_more=wake,
             on_snapshot_fault=on_snapshot_fault,
             may_snapshot=may_snapshot,
+            timer=timer,
         )
 
     # --- events ----------------------------------------------------------------------------

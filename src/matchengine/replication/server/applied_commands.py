@@ -39,6 +39,11 @@ def memory_for(request: ApplyRequest) -> int:
     return request.ByteSize() + len(request.further) * _FURTHER_COMMAND_BYTES
 
 
+def commands_in(request: ApplyRequest) -> int:
+    """The number of commands in a request."""
+    return 1 + len(request.further)
+
+
 def require_single(request: ApplyRequest) -> None:
     """Raise InvalidArgumentError if a request that gets only one response has further commands."""
     if request.further:
@@ -71,6 +76,10 @@ class AppliedCommands:
             refusal = error
         return PendingBatch(await self._requests.propose_batch(request, commands), refusal)
 
+    def window_of(self, request: ApplyRequest) -> int:
+        """How many commands the request's session may have in flight; 0 for any number."""
+        return self._machine.window_of(request.session_id)
+
     def _checked(self, command: bytes) -> bytes:
         require_at_most("command", len(command), MAX_COMMAND_BYTES, "bytes")
         self._check(command)
@@ -92,7 +101,7 @@ class AppliedCommands:
             failure = outcome.failure
         # Below that level each command is an entry, and a node would apply hundreds of them without a pause.
         takes_further = request.takes_further and self._machine.levels.library >= GROUPED_COMMANDS
-        for response in _responses(request, replies, takes_further=takes_further):
+        for response in _responses(request, replies, takes_further=takes_further, window=self.window_of(request)):
             yield response
         if failure is not None:
             raise failure
@@ -111,7 +120,7 @@ class AppliedCommands:
 
 
 def _responses(
-    request: ApplyRequest, replies: Sequence[SessionAnswer], *, takes_further: bool
+    request: ApplyRequest, replies: Sequence[SessionAnswer], *, takes_further: bool, window: int
 ) -> Iterator[ApplyResponse]:
     answered = 0
     while answered < len(replies):
@@ -129,6 +138,7 @@ def _responses(
                 more=more,
                 takes_further=takes_further,
                 further=() if more else further,
+                window=window,
             )
         answered += 1 + len(further)
 

@@ -18,7 +18,7 @@ from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.watches import Update, Watches
 from matchengine.replication.machines.machine import Machine, codec_of
-from matchengine.replication.server.applied_commands import AppliedCommands, memory_for, require_single
+from matchengine.replication.server.applied_commands import AppliedCommands, commands_in, memory_for, require_single
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.own_commands import OwnCommands
@@ -80,7 +80,9 @@ class MachineService(MachineServicer):
         context: grpc.aio.ServicerContext[machine_pb2.ApplyRequest, machine_pb2.ApplyResponse],
     ) -> None:
         """Execute commands in order, many in flight."""
-        await answer_stream(self._commands, context, memory_for)
+        await answer_stream(
+            self._commands, context, memory_for, commands_in=commands_in, window_of=self._commands.window_of
+        )
 
     @unary
     async def Execute(self, request: machine_pb2.ExecuteRequest) -> machine_pb2.ExecuteResponse:
@@ -100,7 +102,9 @@ class MachineService(MachineServicer):
     @unary
     async def Forward(self, forwarded: machine_pb2.ForwardRequest) -> machine_pb2.ExecuteResponse:
         """Execute the commands of a follower's program as if their callers had called this node."""
-        return await execute_all(forwarded, self._execute_forwarded, self._node.admission.calls)
+        response = await execute_all(forwarded, self._execute_forwarded, self._node.admission.calls)
+        response.window = self.own_commands.window
+        return response
 
     async def _execute_forwarded(self, forwarded: machine_pb2.ForwardRequest) -> bytes:
         self._check(forwarded.request.command)

@@ -34,7 +34,7 @@ class OwnCommands:
         self._node = node
         self._machine = sessions_of(node)
         #: By name: one for the nodes' programs, and one for each identity that has sent request ids.
-        self._sessions: dict[str, OwnSession] = {}
+        self._sessions = {CLIENT_NAME: OwnSession(node)}
         self._request_ids = RequestIds(node)
 
     @property
@@ -44,6 +44,11 @@ class OwnCommands:
             name = type(self._machine.inner).__name__
             raise TypeError(f"machine: {name} is not a matchengine.Machine; send its bytes through Node.client()")
         return self._machine.codec
+
+    @property
+    def window(self) -> int:
+        """How many commands a follower's program may have in flight; 0 for any number."""
+        return self._sessions[CLIENT_NAME].window
 
     def request_for(self, command: object, request_id: str | None) -> ExecuteRequest:
         """A command of the node's program as any leader can :meth:`execute` it."""

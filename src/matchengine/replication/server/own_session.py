@@ -46,6 +46,11 @@ class OwnSession:
         self._sequence = 0
         self._has_failed = False
 
+    @property
+    def window(self) -> int:
+        """See :meth:`SessionMachine.window_of`."""
+        return self._machine.window_of(self._id)
+
     async def open(self) -> None:
         """Make the session usable, unless it is; raises NotLeaderError on a follower."""
         if self._is_usable():

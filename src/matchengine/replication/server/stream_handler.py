@@ -24,13 +24,20 @@ R = TypeVar("R")
 
 
 async def answer_stream(
-    commands: Commands[Q, R], context: grpc.aio.ServicerContext[Q, R], memory_for: Callable[[Q], int] = message_bytes
+    commands: Commands[Q, R],
+    context: grpc.aio.ServicerContext[Q, R],
+    memory_for: Callable[[Q], int] = message_bytes,
+    **window: Callable[[Q], int],
 ) -> None:
-    """Answer all requests of a stream; its first failure becomes the status of the call."""
+    """Answer all requests of a stream; its first failure becomes the status of the call.
+
+    For ``window`` see the keyword arguments of :class:`RequestStream`.
+    """
     memory = REQUEST_MEMORY.get() or RequestMemory()
     bundled = BundledStream(context, asyncio.create_task, is_client=False, memory=memory)
     try:
-        failure = await _failure_of(RequestStream(commands, bundled, grpc.aio.EOF, asyncio.Event, memory, memory_for))
+        stream = RequestStream(commands, bundled, grpc.aio.EOF, asyncio.Event, memory, memory_for, **window)
+        failure = await _failure_of(stream)
         await bundled.flush()
     finally:
         bundled.close()

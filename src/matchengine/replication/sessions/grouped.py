@@ -11,8 +11,8 @@ The payload of the answer has the size of each command's answer as u64, then the
 command had an entry of its own.
 
 Rules of this file: the commands are executed in their order, and each is admitted only when its turn has come,
-because an earlier one may have ended its session or be the same command.  How much one step does depends on the
-commands and their answers only, not on a clock.
+because an earlier one may have ended its session or be the same command.  Where a step ends has no effect on
+any answer.
 """
 
 from __future__ import annotations
@@ -114,23 +114,23 @@ _COMMAND_BYTES: Final = 256
 class GroupedExecution:
     """See :class:`matchengine.replication.contracts.state_machine.Execution`; ``index`` is that of the entry.
 
-    A step executes at most ``step_commands``, and then calls ``on_step``.
+    A step ends after enough work, or after the command at which ``is_over()``.  It then calls ``on_step``.
     """
 
-    __slots__ = ("_answers", "_begin", "_commands", "_index", "_on_step", "_running", "_step_commands")
+    __slots__ = ("_answers", "_begin", "_commands", "_index", "_is_over", "_on_step", "_running")
 
     def __init__(
         self,
         index: int,
         commands: Sequence[SessionCommand],
         begin: Begin,
-        step_commands: int,
+        is_over: Callable[[], bool],
         on_step: Callable[[], None],
     ) -> None:
         self._index = index
         self._commands = commands
         self._begin = begin
-        self._step_commands = step_commands
+        self._is_over = is_over
         self._on_step = on_step
         self._answers: list[Answer] = []
         #: The command that needs further steps.
@@ -139,8 +139,8 @@ class GroupedExecution:
     def step(self) -> tuple[bytes, ...] | None:
         """Execute the next commands, or a part of one."""
         commands, answers, work = self._commands, self._answers, 0
-        for place in range(len(answers), len(commands))[: self._step_commands]:
-            if work >= _STEP_BYTES:
+        for place in range(len(answers), len(commands)):
+            if work >= _STEP_BYTES or (work and self._is_over()):
                 break
             command = commands[place]
             begun = self._begin(command, place) if self._running is None else self._running

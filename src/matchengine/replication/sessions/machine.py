@@ -42,11 +42,13 @@ from matchengine.replication.contracts.state_machine import (
     bytes_to_copy,
     finish,
 )
+from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.machines.command_steps import steps_for
 from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT, REFUSAL, codec_if_typed
 from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
+from matchengine.replication.sessions.costs import CommandCosts
 from matchengine.replication.sessions.deadlines import TIMED, split_deadline
 from matchengine.replication.sessions.envelopes import (
     ENVELOPE,
@@ -63,7 +65,7 @@ from matchengine.replication.sessions.envelopes import (
     encode_answer,
     expanded_size,
 )
-from matchengine.replication.sessions.grouped import MAX_COMMANDS, GroupedExecution, decode_commands
+from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
 from matchengine.replication.sessions.keyed import (
     KEYED,
     FirstAnswer,
@@ -84,9 +86,6 @@ from matchengine.replication.sessions.request_table import (
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
 from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
-
-#: A command of a user's program may take milliseconds, however small it is, and heartbeats wait for the end of a step.
-_PROGRAM_STEP_COMMANDS: Final = 64
 
 
 class SessionInfo(msgspec.Struct, frozen=True, gc=False):
@@ -126,9 +125,11 @@ class SessionMachine:
         self.keeper: Final = keeper_of(inner)
         self._steps = steps_for(inner)
         self._begin_inner = _beginning_of(inner) if self._steps is None else self._steps.answer
-        self._step_commands = MAX_COMMANDS
-        if not isinstance(executing, ContextFree):
-            self._step_commands = _PROGRAM_STEP_COMMANDS
+        #: Whether the commands run a user's code, whose time does not follow from their size.
+        self.is_program: Final = not isinstance(executing, ContextFree)
+        self._is_step_over: Callable[[], bool] = lambda: False
+        self._costs: CommandCosts | None = None
+        if self.is_program:
             self._begin_inner = partial(self.context.begin, self._begin_inner)
         self._owning = inner if isinstance(inner, Owning) else None
         self._divisible = inner if isinstance(inner, Divisible) else None
@@ -144,6 +145,11 @@ class SessionMachine:
         self._identity = 0
         #: Called when the cluster has got its identity, on the thread that applies or restores.
         self.on_identity: Callable[[], object] = lambda: None
+
+    def time_commands(self, timer: StepTimer, costs: CommandCosts) -> None:
+        """End the steps of an entry by ``timer``, and note in ``costs`` how long each command takes."""
+        self._is_step_over = timer.is_over
+        self._costs = costs
 
     def _new_table(self, library_level: int) -> SessionTable:
         if library_level < SESSION_RULES:
@@ -177,6 +183,13 @@ class SessionMachine:
         """The client name of an open session; None for any other."""
         session = self._table.sessions.get(session_id)
         return None if session is None else session.name
+
+    def window_of(self, session_id: int) -> int:
+        """How many commands a session may have in flight; 0 for any number, if commands are not timed."""
+        if self._costs is None:
+            return 0
+        session = self._table.sessions.get(session_id)
+        return self._costs.window_of(0 if session is None else session.number)
 
     def count_of(self, identity: str) -> int:
         """How many open sessions belong to an identity."""
@@ -437,7 +450,7 @@ class SessionMachine:
         if commands is None:
             return encode_answer(SessionStatus.MALFORMED)
         return GroupedExecution(
-            entry.index, commands, partial(self._command, entry), self._step_commands, self._end_step
+            entry.index, commands, partial(self._command, entry), self._is_step_over, self._end_step
         )
 
     def _compressed(self, entry: Entry) -> Answer | Execution:
@@ -493,10 +506,16 @@ class SessionMachine:
         return answer
 
     def _execute(self, entry: Entry, session: Session, payload: bytes, place: int) -> Answer | Execution:
+        began_s = 0.0 if self._costs is None else self._costs.now_s()
         begun = self._begin_for(session, entry, payload, place)
         if isinstance(begun, bytes):
-            return self._keep(session, entry.index, place, begun)
-        return _Concluded(begun, partial(self._keep, session, entry.index, place))
+            return self._conclude(session, entry.index, place, began_s, begun)
+        return _Concluded(begun, partial(self._conclude, session, entry.index, place, began_s))
+
+    def _conclude(self, session: Session, index: int, place: int, began_s: float, payload: Answer) -> Answer:
+        if self._costs is not None:
+            self._costs.add(session.number, began_s)
+        return self._keep(session, index, place, payload)
 
     def _keep(self, session: Session, index: int, place: int, payload: Answer) -> Answer:
         answer = encode_answer(SESSION_OK, index, payload, place)

@@ -215,6 +215,7 @@ class HashicorpBackend:
             on_captured=self._captured,
             on_snapshot_fault=lambda fault: log_snapshot_fault(self._config.id, fault),
             may_snapshot=self._listener.may_snapshot,
+            timer=self._listener.step_timer,
         )
 
     @property

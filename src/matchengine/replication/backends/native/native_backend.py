@@ -160,6 +160,7 @@ class NativeBackend:
             on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
             on_snapshot_fault=lambda fault: log_snapshot_fault(config.id, fault),
             may_snapshot=self._listener.may_snapshot,
+            timer=self._listener.step_timer,
         )
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick)
         self._storage.watch(self._storage_failed)
