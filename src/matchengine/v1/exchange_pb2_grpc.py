@@ -136,7 +136,8 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Stream(self, request_iterator, context):
-        """See Machine.ApplyStream.
+        """See Machine.ApplyStream. A node whose initial metadata has the key matchengine-carries-calls also takes
+        SubmitRequest.call here.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import grpc
@@ -230,10 +231,9 @@ async def test_a_call_alone_that_cannot_be_made_ends_the_session(memory_cluster)
         async def wrong(*_):
             raise TypeError("no message")
 
-        with pytest.raises(TypeError):
-            await client.session.alone(wrong)
-        with pytest.raises(UnknownOutcomeError, match="sequence 1 was given up"):
-            await client.apply(b"y")
+        for call in (call_alone(client, wrong), client.apply(b"y")):
+            with pytest.raises(UnknownOutcomeError, match="no message"):
+                await call
 
 
 async def test_a_refused_command_ends_the_session_with_the_nodes_words(memory_cluster):
@@ -290,6 +290,11 @@ async def test_closing_fails_what_is_in_flight_and_ends_the_session(memory_clust
             await client.submit(b"y")
 
 
+def call_alone(client, send, on_queued=lambda _: None):
+    """The stream of a machine carries no calls."""
+    return client.session.call(SimpleNamespace(send=send, stand_in=None), on_queued)
+
+
 def alone(command):
     async def call(channel, session_id, sequence, acknowledged):
         request = pb.ApplyRequest(session_id=session_id, sequence=sequence, acknowledged=acknowledged, command=command)
@@ -312,7 +317,7 @@ async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memor
         cluster.fault = break_off
         futures = [await client.submit(command) for command in numbered(10)]
         for number in (10, 11):
-            assert (await client.session.alone(alone(b"%d" % number))).answer == b"did %d" % number
+            assert await call_alone(client, alone(b"%d" % number)) == b"did %d" % number
         assert all(future.done() for future in futures)
         assert await client.apply(b"12") == b"did 12"
         assert cluster.recorder.commands == numbered(13)
@@ -320,10 +325,9 @@ async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memor
 
 
 async def test_two_commands_alone_at_once_are_sent_one_after_the_other(memory_cluster):
-    """Each needs the whole window; taken bit by bit by both, neither would have it."""
     async with memory_cluster(1) as cluster, Client(addresses(cluster), window=4) as client:
         futures = [await client.submit(command) for command in numbered(3)]
-        await asyncio.gather(*(client.session.alone(alone(b"%d" % number)) for number in (3, 4)))
+        await asyncio.gather(*(call_alone(client, alone(b"%d" % number)) for number in (3, 4)))
         assert all(future.done() for future in futures)
         assert cluster.recorder.commands == numbered(5)
 
@@ -331,8 +335,17 @@ async def test_two_commands_alone_at_once_are_sent_one_after_the_other(memory_cl
 async def test_a_command_alone_that_is_refused_leaves_no_gap(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         with pytest.raises(RefusedError, match="not to my taste"):
-            await client.session.alone(alone(b"bad"))
+            await call_alone(client, alone(b"bad"))
         assert await client.apply(b"good") == b"did good"
+
+
+async def test_the_commands_behind_two_refused_calls_move_up(memory_cluster):
+    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+        calls = [call_alone(client, alone(command)) for command in (b"bad", b"0", b"bad", b"1")]
+        results = await asyncio.gather(*calls, client.session.submit(b"2"), return_exceptions=True)
+        assert [type(each) for each in results[:4]] == [RefusedError, bytes, RefusedError, bytes]
+        assert await results[4] == b"did 2"
+        assert cluster.recorder.commands == numbered(3)
 
 
 async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memory_cluster):
@@ -352,10 +365,10 @@ async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memo
             raise_unavailable(response)
 
         with pytest.raises(UnknownOutcomeError, match="not to my taste"):
-            await client.session.alone(call)
+            await call_alone(client, call)
         assert cluster.recorder.commands == [b"first"]
         with pytest.raises(UnknownOutcomeError, match="sequence 1 was refused after a failure"):
-            await client.session.alone(alone(b"second"))
+            await call_alone(client, alone(b"second"))
         assert cluster.recorder.commands == [b"first"]
 
 
@@ -369,7 +382,7 @@ async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_c
                 sending.cancel()  # during an attempt, the outcome would be unknown
 
         cluster.leader = None
-        sending = asyncio.create_task(client.session.alone(give_up_when_refused))
+        sending = asyncio.create_task(call_alone(client, give_up_when_refused))
         with pytest.raises(asyncio.CancelledError):
             await sending
         cluster.leader = cluster.nodes[0]
@@ -396,7 +409,7 @@ async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_r
             return StatusResponse(term=99, leader_address=address, cluster_id=client.channels.cluster.id)
 
         monkeypatch.setattr(client.channels, "try_status", count)
-        await asyncio.wait_for(client.session.alone(hang_at_first), 20)
+        await asyncio.wait_for(call_alone(client, hang_at_first), 20)
         assert len(set(leaders)) == 2
         assert cluster.recorder.commands == [b"x"]
 
@@ -411,27 +424,29 @@ async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those
             return "drop" if len(attempts) == 1 else None
 
         cluster.fault = give_up_and_lose_the_answer
-        sending = asyncio.create_task(client.session.alone(alone(b"x")))
+        sending = asyncio.create_task(call_alone(client, alone(b"x")))
         with pytest.raises(asyncio.CancelledError):
             await sending
         assert await client.apply(b"y") == b"did y"
         assert cluster.recorder.commands == [b"x", b"y"]
 
 
-async def test_a_command_alone_that_is_given_up_and_stays_unanswered_ends_the_session(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+async def test_a_command_alone_that_is_given_up_is_completed_by_the_next_leader(memory_cluster):
+    async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
 
         def lose_the_answer(_node, _sequence):
             sending.cancel()
             cluster.leader = None
+            cluster.fault = lambda *_: ""
             return "drop"
 
         cluster.fault = lose_the_answer
-        sending = asyncio.create_task(client.session.alone(alone(b"x"), timeout_s=0))
+        sending = asyncio.create_task(call_alone(client, alone(b"x")))
         with pytest.raises(asyncio.CancelledError):
             await sending
-        with pytest.raises(UnknownOutcomeError, match="sequence 1 was given up"):
-            await client.apply(b"y")
+        cluster.leader = cluster.nodes[1]
+        assert await client.apply(b"y") == b"did y"
+        assert cluster.recorder.commands == [b"x", b"y"]
 
 
 @pytest.mark.parametrize("in_flight", [0, 1])

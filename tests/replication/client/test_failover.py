@@ -521,8 +521,12 @@ def test_a_call_beside_the_stream_that_fails_moves_both(
 # --- commands sent alone --------------------------------------------------------------------
 
 
+def next_lone(driver: SessionDriver[bytes, str]) -> LoneCommand[bytes, str]:
+    return LoneCommand(driver.commands, driver.commands.take_sequence())
+
+
 def test_a_command_alone_takes_only_its_own_answer(conversing: SessionDriver[bytes, str]) -> None:
-    lone = LoneCommand(conversing.commands)
+    lone = next_lone(conversing)
     assert lone.sequence == 1
     with pytest.raises(MovedError):
         lone.answered(2, OK)
@@ -532,7 +536,7 @@ def test_a_command_alone_takes_only_its_own_answer(conversing: SessionDriver[byt
 
 
 def test_the_number_of_a_command_that_was_answered_strangely_is_not_free(conversing: SessionDriver[bytes, str]) -> None:
-    lone = LoneCommand(conversing.commands)
+    lone = next_lone(conversing)
     with pytest.raises(MovedError):
         lone.answered(2, OK)
     with pytest.raises(UnknownOutcomeError):
@@ -541,25 +545,25 @@ def test_the_number_of_a_command_that_was_answered_strangely_is_not_free(convers
 
 def test_the_number_of_a_command_that_was_refused_is_free(conversing: SessionDriver[bytes, str]) -> None:
     with pytest.raises(RefusedError, match="too large"):
-        LoneCommand(conversing.commands).failed(CallFailure("too large", may_retry=False))
-    assert LoneCommand(conversing.commands).sequence == 1
+        next_lone(conversing).failed(CallFailure("too large", may_retry=False))
+    assert next_lone(conversing).sequence == 1
 
 
 def test_the_number_of_a_command_that_no_node_has_taken_is_free(conversing: SessionDriver[bytes, str]) -> None:
-    lone = LoneCommand(conversing.commands)
+    lone = next_lone(conversing)
     lone.failed(CallFailure("not the leader", hint="b", is_refusal=True))
     with pytest.raises(RefusedError, match="too large"):
         lone.failed(CallFailure("too large", may_retry=False))
-    assert LoneCommand(conversing.commands).sequence == 1
+    assert next_lone(conversing).sequence == 1
 
 
 def test_the_number_of_a_command_that_may_be_in_the_log_is_not(conversing: SessionDriver[bytes, str]) -> None:
-    lone = LoneCommand(conversing.commands)
+    lone = next_lone(conversing)
     lone.failed(CallFailure("no answer"))
     lone.failed(CallFailure("not the leader", hint="b", is_refusal=True))
     with pytest.raises(UnknownOutcomeError, match="sequence 1 was refused after a failure: too large"):
         lone.failed(CallFailure("too large", may_retry=False))
-    assert LoneCommand(conversing.commands).sequence == 2
+    assert next_lone(conversing).sequence == 2
 
 
 # --- answers in slices ---------------------------------------------------------------------

@@ -10,7 +10,6 @@ from matchengine import BUY, SELL, ExchangeClient
 from matchengine.errors import (
     BusyError,
     DeadlineError,
-    NotSentError,
     RefusedError,
     SessionClosedError,
     SessionExpiredError,
@@ -18,7 +17,7 @@ from matchengine.errors import (
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.machine_pb2 import CloseSessionRequest, ListSessionsRequest
+from matchengine.v1.machine_pb2 import CloseSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client.windows import Window
 from matchengine.venue.server import exchange_services, id_admission, order_entry
@@ -176,34 +175,6 @@ async def test_an_id_is_refused_below_its_level(workers, make_node):
 # --- sessions ------------------------------------------------------------------------------
 
 
-async def hanging_call(client):
-    """A task with a call like a deposit, which is in flight."""
-    is_called = asyncio.Event()
-
-    async def hang(*_):
-        is_called.set()
-        await asyncio.Future()
-
-    task = asyncio.create_task(client.session.alone(hang, timeout_s=0))
-    await is_called.wait()
-    return task
-
-
-async def test_a_cancelled_call_fails_alone_and_what_timed_out_behind_it_is_never_sent(workers):
-    async with workers() as (one, _, _):
-        hanging = await hanging_call(one)
-        one.timeout_s = 0.001
-        for call in (buy(one), buy(one, "a"), one.add_asset("USD", 2), one.apply([pb.Command()])):
-            with pytest.raises(NotSentError, match="was not sent"):
-                await call
-        one.timeout_s = 60
-        waiting = asyncio.gather(buy(one), buy(one, "b"), one.add_asset("USD", 3))
-        hanging.cancel()
-        await waiting
-        assert await sold(one) == 2
-        assert len((await sessions(one).List(ListSessionsRequest(client_name="one"))).sessions) == 1
-
-
 async def test_a_lost_session_is_replaced_and_its_commands_are_not_resent(workers):
     async with workers() as (one, _, _):
         await sessions(one).Close(CloseSessionRequest(session_id=one.session.session_id))
@@ -212,11 +183,8 @@ async def test_a_lost_session_is_replaced_and_its_commands_are_not_resent(worker
         assert await sold(one) == 0
 
 
-@pytest.mark.parametrize("is_given_up", [False, True])
-async def test_a_session_that_an_operator_closed_is_not_replaced(workers, is_given_up):
+async def test_a_session_that_an_operator_closed_is_not_replaced(workers):
     async with workers() as (one, _, _):
-        if is_given_up:
-            (await hanging_call(one)).cancel()
         assert (await sessions(one).Close(CloseSessionRequest(client_name="one"))).closed == 1
         for call in (buy(one), buy(one, "a"), one.add_asset("USD", 2)):
             with pytest.raises(SessionClosedError, match="an operator closed"):

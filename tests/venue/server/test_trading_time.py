@@ -69,12 +69,12 @@ async def test_a_calendar_is_set_assigned_read_and_removed(venue):
         assert not (await reader.calendars()).calendars
 
 
-async def test_special_days_need_their_level(venue):
+async def test_special_days_need_their_level(venue, monkeypatch):
     phases = [*NEVER_OPEN["phases"], "fri 2027-11-24: 00:00 pre-open, 13:00 day-end"]
     async with venue() as (client, reader, node):
         await client.set_calendar("X", phases=phases)
         assert (await reader.calendars("X")).calendars[0].definition.phases == phases
-        node.machine.levels = Levels(4, 7)
+        monkeypatch.setattr(type(node.feature_levels), "active", Levels(4, 7))
         with pytest.raises(RefusedError, match=r"phases by date or weekday: this needs feature level 0\.8"):
             await client.set_calendar("Y", phases=phases)
 
@@ -131,8 +131,8 @@ async def test_an_export_does_not_go_back_to_reports_with_a_wrong_time(venue):
         assert exported.index <= await index_behind(reader, position) < following.index
 
 
-async def test_an_older_level_is_named(venue):
+async def test_an_older_level_is_named(venue, monkeypatch):
     async with venue() as (client, _, node):
-        node.machine.levels = Levels(3, 7)
+        monkeypatch.setattr(type(node.feature_levels), "active", Levels(3, 7))
         with pytest.raises(RefusedError, match=r"the repair of time: this needs feature level 4\.7"):
             await client.repair_time()

@@ -1,8 +1,10 @@
 """The commands of a session that have no answer yet, in the order of their sequences.
 
-Rules of this file.  Answers remove commands from the front of the queue; nothing else does.  After a stream has broken,
-its commands are written to the next one, with the same sequences.  An answer in slices continues there at the position
-that was reached, because all nodes have the same bytes.  There is no IO and no clock, so the simulator runs this code.
+Rules of this file.  Answers remove commands from the front of the queue.  Only a command that no node can have is
+removed otherwise, and those behind it then move up.  A unary call that the stream cannot carry is made when it is first
+in the queue, and nothing is written meanwhile.  After a stream has broken, its commands are written to the next one,
+with the same sequences.  An answer in slices continues there at the position that was reached, because all nodes have
+the same bytes.  There is no IO and no clock, so the simulator runs this code.
 """
 
 from __future__ import annotations
@@ -23,6 +25,7 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.sessions import SessionStatus
+from matchengine.replication.sessions.costs import MIN_WINDOW
 from matchengine.util.link_timeout import LinkTimeout
 
 C = TypeVar("C")
@@ -44,12 +47,14 @@ class MovedError(Exception):
 class NumberedCommand(Generic[C, T]):
     """A command without a complete answer; ``ticket`` is what the owner needs to complete it.
 
-    ``position`` is the received part of its answer, in the units of the slices.
+    ``position`` is the received part of its answer, in the units of the slices.  ``is_call`` if it is the request of a
+    unary method.
     """
 
-    __slots__ = ("command", "position", "sequence", "ticket")
+    __slots__ = ("command", "is_call", "position", "sequence", "ticket")
 
-    def __init__(self, sequence: int, command: C, ticket: T) -> None:
+    def __init__(self, sequence: int, command: C, ticket: T, *, is_call: bool = False) -> None:
+        self.is_call = is_call
         self.sequence = sequence
         self.command = command
         self.ticket = ticket
@@ -68,16 +73,24 @@ class CommandQueue(Generic[C, T]):
     """The commands of one session, from their submission to their answers.
 
     ``session_id`` is 0 until the session is open.  ``acknowledged`` is the sequence of the last complete answer, and is
-    sent with each command.  ``progress`` increases with each answer and each slice.
+    sent with each command.  ``progress`` increases with each answer and each slice.  ``window`` is how many
+    commands the node wants in flight, or 0 for any number.
     """
 
     def __init__(self) -> None:
         self.session_id = 0
         self.acknowledged = 0
         self.progress = 0
+        self.window = MIN_WINDOW
         self._next_sequence = 1
         self._queue: deque[NumberedCommand[C, T]] = deque()
         self._written = 0
+        #: Whether the node of the current stream has said that it takes calls there.
+        self.carries_calls = False
+        #: Whether the first command is in flight as a unary call.
+        self._is_calling = False
+        #: No node has a command with a higher sequence, apart from a unary call in flight.
+        self._last_sent = 0
 
     def __len__(self) -> int:
         return len(self._queue)
@@ -91,28 +104,67 @@ class CommandQueue(Generic[C, T]):
         """The size of the commands on the stream without an answer."""
         return sum(size_of(numbered.command) for numbered in islice(self._queue, self._written))
 
-    def add(self, command: C, ticket: T) -> None:
+    def add(self, command: C, ticket: T, *, is_call: bool = False) -> None:
         """Append a command."""
-        self._queue.append(NumberedCommand(self.take_sequence(), command, ticket))
+        self._queue.append(NumberedCommand(self.take_sequence(), command, ticket, is_call=is_call))
 
     def take_sequence(self) -> int:
-        """The next sequence, for a command that is sent by its own call while the queue is empty."""
+        """The next sequence."""
         sequence = self._next_sequence
         self._next_sequence += 1
         return sequence
 
+    def may_be_logged(self, sequence: int) -> bool:
+        """Whether a node may have the command with this sequence, from a stream or from a call that has ended."""
+        return sequence <= self._last_sent
+
+    def sent(self, sequence: int) -> None:
+        """Note that a node may have the command with this sequence."""
+        self._last_sent = max(self._last_sent, sequence)
+
     def give_back(self, sequence: int) -> None:
-        """Free the last sequence again: its command was refused without a log entry."""
-        self._next_sequence = sequence
+        """Free the sequence of a command that no node has.  None has a later one, so those commands move up."""
+        self._queue = deque(numbered for numbered in self._queue if numbered.sequence != sequence)
+        for numbered in self._queue:
+            if numbered.sequence > sequence:
+                numbered.sequence -= 1
+        self._next_sequence -= 1
+
+    def withdraw(self, ticket: T) -> bool:
+        """Remove the command of a caller that has given up; False if a node may have it, or if it has ended."""
+        for numbered in islice(self._queue, int(self._is_calling), None):
+            if numbered.ticket is ticket and not self.may_be_logged(numbered.sequence):
+                self.give_back(numbered.sequence)
+                return True
+        return False
+
+    # --- unary calls -----------------------------------------------------------------------
+
+    def next_to_call(self) -> NumberedCommand[C, T] | None:
+        """The first command, if it is time to send it as a unary call.  It is in flight until :meth:`call_ended`."""
+        if self.carries_calls or self._is_calling or not self._queue or not self._queue[0].is_call:
+            return None
+        self._is_calling = True
+        return self._queue[0]
+
+    def call_ended(self) -> None:
+        """The unary call has ended.  Its command leaves the queue if it has been acknowledged."""
+        self._is_calling = False
+        if self._queue and self._queue[0].sequence <= self.acknowledged:
+            self._queue.popleft()
 
     # --- one stream ------------------------------------------------------------------------
 
     def next_to_write(self) -> NumberedCommand[C, T] | None:
         """The next command for this stream, which then counts as written; None if there is none."""
-        if self._written == len(self._queue):
+        if self._written == len(self._queue) or self._is_calling:
+            return None
+        numbered = self._queue[self._written]
+        if numbered.is_call and not self.carries_calls:
             return None
         self._written += 1
-        return self._queue[self._written - 1]
+        self.sent(numbered.sequence)
+        return numbered
 
     def further_to_write(self: CommandQueue[S, T], max_count: int, max_bytes: int) -> list[S]:
         """The commands that share a request with the one from :meth:`next_to_write`; they count as written too."""
@@ -129,6 +181,7 @@ class CommandQueue(Generic[C, T]):
     def stream_ended(self) -> None:
         """The stream has ended: all commands have to be written again."""
         self._written = 0
+        self.carries_calls = False
 
     def answered(self, sequence: int, status: int, part: SliceBounds | None = None) -> Taken[T]:
         """Match a response to the first command.
@@ -163,6 +216,7 @@ class CommandQueue(Generic[C, T]):
         """Clear the queue; returns the tickets of its commands."""
         tickets = [numbered.ticket for numbered in self._queue]
         self._queue.clear()
+        self._is_calling = False
         self._written = 0
         return tickets
 
@@ -213,27 +267,17 @@ def status_name(status: int) -> str:
 
 
 class LoneCommand(Generic[C, T]):
-    """A command that is sent by single calls until one is answered, while no other command is pending.
+    """Judges the unary calls with the command that has ``sequence``, while no other command is in flight."""
 
-    ``sequence`` is its number.
-    """
-
-    def __init__(self, commands: CommandQueue[C, T]) -> None:
-        self.sequence = commands.take_sequence()
+    def __init__(self, commands: CommandQueue[C, T], sequence: int) -> None:
+        self.sequence = sequence
         self._commands = commands
-        self._may_be_logged = False
-        self._is_in_flight = False
-
-    def called(self) -> None:
-        """A call with the command begins; :meth:`answered` or :meth:`failed` judges it."""
-        self._is_in_flight = True
 
     def answered(self, sequence: int, status: int) -> None:
         """Check an answer; raises MovedError if the command must be sent again, or the error that ended the session."""
-        self._is_in_flight = False
         check_status(sequence, status)
+        self._commands.sent(self.sequence)
         if sequence != self.sequence:
-            self._may_be_logged = True
             raise MovedError
         self._commands.acknowledged = sequence
 
@@ -241,32 +285,18 @@ class LoneCommand(Generic[C, T]):
         """Judge a failed call; returns if the command must be sent again.
 
         Raises RefusedError if the command was not executed, which frees its sequence.  Raises UnknownOutcomeError if
-        the session must end: an earlier attempt may be in the log, and the next command would get its answer.
+        an earlier attempt may be in the log: the next command must not take the sequence, or it would get that answer.
+        A node that carries calls can tell what has become of the attempt, so its stream gets the command instead.
         """
-        self._is_in_flight = False
+        commands = self._commands
         if failure.may_retry:
-            self._may_be_logged |= not failure.is_refusal
-        elif self._may_be_logged:
-            raise UnknownOutcomeError(f"sequence {self.sequence} was refused after a failure: {failure.text}")
-        else:
-            self._commands.give_back(self.sequence)
+            if not failure.is_refusal:
+                commands.sent(self.sequence)
+        elif not commands.may_be_logged(self.sequence):
+            commands.give_back(self.sequence)
             raise RefusedError(failure.text)
-
-    @property
-    def may_be_executed(self) -> bool:
-        """Whether a node may have the command."""
-        return self._may_be_logged or self._is_in_flight
-
-    def take_back(self) -> bool:
-        """Free the sequence when the caller stops waiting; False if a node may have the command."""
-        if self.may_be_executed:
-            return False
-        self._commands.give_back(self.sequence)
-        return True
-
-    def given_up(self) -> UnknownOutcomeError:
-        """The error that ends the session when the caller stops waiting for the command."""
-        return UnknownOutcomeError(f"sequence {self.sequence} was given up; it may still take effect")
+        elif not commands.carries_calls:
+            raise UnknownOutcomeError(f"sequence {self.sequence} was refused after a failure: {failure.text}")
 
 
 class Suspicion(Enum):

@@ -119,6 +119,10 @@ class SessionDriver(Generic[C, T]):
     def add(self, command: C, ticket: T) -> None:
         """Queue a command."""
         self.commands.add(command, ticket)
+        self.write()
+
+    def write(self) -> None:
+        """Have the stream write what it can of the queue."""
         if self._stream is not None:
             self._stream.write()
 

@@ -2,7 +2,8 @@
 
 Rules of this file.  Each command has its own sequence, so after a failover the commands without an answer may be
 divided differently, or go singly to an older node.  Commands get their sequences in the order of the calls.  A command
-whose caller has given up before that is dropped.
+whose caller has given up before that is dropped.  A command with a sequence cannot be taken back, so no more commands
+get one than the node's window allows.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from math import inf
+from sys import maxsize
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -17,7 +19,8 @@ import msgspec
 from matchengine.errors import StoppedError
 from matchengine.replication.client.command_queue import NumberedCommand
 from matchengine.replication.client.gathering import Call, Gathering
-from matchengine.replication.client.session import WINDOW, ClientSession, GrpcStream, Ticket
+from matchengine.replication.client.grpc_stream import GrpcStream
+from matchengine.replication.client.session import WINDOW, ClientSession, Ticket
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
 from matchengine.replication.sessions import SESSION_OK
 from matchengine.replication.transport.bundles import MAX_REQUEST_BYTES
@@ -83,7 +86,12 @@ class GatheredCommands:
     def __init__(self, session: ClientSession[bytes, bytes], window: int) -> None:
         self._session = session
         max_room = window if window < WINDOW else _BATCH_ROOM
-        self._gathering = Gathering[_Caller](self._send, max_room=max_room, max_in_flight=window)
+        self._gathering = Gathering[_Caller](
+            self._send,
+            max_room=max_room,
+            max_in_flight=window,
+            max_calls=lambda: session.driver.commands.window or maxsize,
+        )
 
     @property
     def has_waiting(self) -> bool:
@@ -140,6 +148,7 @@ class BatchingStream(GrpcStream[bytes, bytes]):
 
     def _take(self, response: pb.ApplyResponse) -> None:
         self._takes_further |= response.takes_further
+        self._session.driver.commands.window = response.window
         super()._take(response)
         for sequence, answer in enumerate(response.further, response.sequence + 1):
             self._session.driver.take(self, sequence, SESSION_OK, _FurtherResponse(answer))

@@ -10,9 +10,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from functools import partial
 from types import TracebackType
-from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar
+from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
 import grpc
@@ -31,15 +30,14 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError, NumberedCommand
-from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
+from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
+from matchengine.replication.client.grpc_stream import GrpcStream
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import cancellation_check, no_leader, parse_addresses
 from matchengine.replication.client.waiting import waiting
-from matchengine.replication.transport.bundles import BundledStream, BundleError
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
-from matchengine.v1 import machine_pb2 as pb
 
 logger = logging.getLogger(__name__)
 
@@ -47,7 +45,6 @@ C = TypeVar("C")
 A = TypeVar("A")
 T = TypeVar("T")
 C_contra = TypeVar("C_contra", contravariant=True)
-R = TypeVar("R", bound="ClientAnswer")
 A_co = TypeVar("A_co", covariant=True)
 
 #: Opens the stream of a session to the node at an address.
@@ -62,15 +59,19 @@ WINDOW: Final = 64
 #: TLS handshakes at once would keep the leader from sending heartbeats.
 _MAX_OPENING: Final = 128
 _turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, tuple[str, ...]], asyncio.Semaphore]()
-#: What a write to a broken stream raises.  The reader gets the stream's error.
-_BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 
 
-class ClientAnswer(Protocol):
-    """The common fields of all answers on a session's stream."""
+class UnaryCall(Protocol):
+    """A command that is the request of a unary method.  Where the stream carries calls, the wire packs it instead."""
 
-    sequence: int
-    status: pb.SessionStatus
+    @property
+    def stand_in(self) -> Any:
+        """A command without effect that any stream takes from this client, or None."""
+        ...
+
+    async def send(self, channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
+        """Call the method; returns its response in the form of a response on the stream, or raises gRPC's error."""
+        ...
 
 
 class Wire(Protocol[C_contra, A_co]):
@@ -132,6 +133,11 @@ class Ticket(Generic[A]):
         self.on_end: Callable[[], object] | None = None
         self.assembly: Assembly[A] | None = None
 
+    def fail(self, error: MatchEngineError) -> None:
+        """Raise ``error`` in the caller, unless it has given up."""
+        if not self.future.done():
+            self.future.set_exception(error)
+
 
 class ClientSession(Generic[C, A]):
     """One session of a cluster; ``window`` commands, or batches of them, may be unanswered.
@@ -164,11 +170,7 @@ class ClientSession(Generic[C, A]):
         )
         self._nodes = nodes
         self._room = asyncio.Semaphore(window)
-        self._window = window
-        #: Held by the one that takes the whole window: two that take it bit by bit would wait for each other.
-        self._takes_all = asyncio.Lock()
-        #: The task of the last command that was sent alone, which may outlive its caller.
-        self._lone_call: asyncio.Task[Any] | None = None
+        self._unary_call: asyncio.Task[None] | None = None
         self._failure: MatchEngineError | None = None
         #: Held by the one that opens it: another one, who asks meanwhile, would begin anew.
         self._opening = asyncio.Lock()
@@ -387,64 +389,82 @@ class ClientSession(Generic[C, A]):
         self.driver.add(command, ticket)
         return future
 
-    async def alone(
-        self, call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]], timeout_s: float = TIMEOUT_S
-    ) -> R:
-        """Send one command by a call of its own, while nothing else is in flight.
+    async def call(self, command: C, on_queued: Callable[[bool], None]) -> A:
+        """Queue a command that is a :class:`UnaryCall`, and return its answer; raises RefusedError if it is refused.
 
-        ``call(channel, session id, sequence, acknowledged)`` is repeated until it is answered.  No command may follow a
-        sequence whose outcome is unknown.  So if the caller gives up and a node may have the command, the session keeps
-        trying until ``timeout_s`` after the first call, and then ends.  The caller's time in the queue does not count.
+        If the caller gives up before any node has the command, it is taken back.  Otherwise the session keeps trying.
+        ``on_queued`` gets True when the command enters the queue, and False when it is taken back.
         """
-        self.require_open()
-        loop = asyncio.get_running_loop()
-        await self._wait_until_alone()
-        lone = LoneCommand(self.driver.commands)
-        deadline_s = loop.time() + timeout_s
-        sending = loop.create_task(self._until_answered(lone, call))
-        self._lone_call = sending
-        sending.add_done_callback(partial(self._lone_ended, lone))
+        await self._take_room()
         try:
-            await asyncio.wait([sending])
-        except asyncio.CancelledError:
-            if lone.may_be_executed:
-                loop.call_at(deadline_s, sending.cancel)
-            else:
-                sending.cancel()
-            raise
-        return sending.result()
-
-    def _lone_ended(self, lone: LoneCommand[C, Ticket[A]], sending: asyncio.Task[R]) -> None:
-        """End the session unless the next sequence may follow, and only then let other commands in."""
-        error = asyncio.CancelledError() if sending.cancelled() else sending.exception()
-        if isinstance(error, MatchEngineError):
-            if not isinstance(error, RefusedError):
-                self._end(error)
-        elif error is not None and not lone.take_back():
-            self._end(lone.given_up())
-        self._free_places(self._window)
-
-    async def _until_answered(
-        self,
-        lone: LoneCommand[C, Ticket[A]],
-        call: Callable[[grpc.aio.Channel, int, int, int], Awaitable[R]],
-    ) -> R:
-        while True:
             await self._until_connected()
-            leader = self.leader
-            lone.called()
-            try:
-                calling = call(self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged)
-                response = await self._calls.while_leading(leader, calling)
-                lone.answered(response.sequence, response.status)
-            except MovedError:
-                self.driver.moved_from(leader, "")
-            except grpc.aio.AioRpcError as error:
-                failed = failure(error)
-                lone.failed(failed)
+        except BaseException:
+            self._room.release()
+            raise
+        ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), None, keeps=False)
+        ticket.on_end = self._room.release
+        self.driver.commands.add(command, ticket, is_call=True)
+        on_queued(True)
+        self._send_next()
+        try:
+            return await ticket.future
+        except asyncio.CancelledError:
+            if self.driver.commands.withdraw(ticket):
+                on_queued(False)
+                self._room.release()
+                self._send_next()
+            raise
+
+    def _send_next(self) -> None:
+        self._call_if_due()
+        self.driver.write()
+
+    def _call_if_due(self) -> None:
+        """Make the unary call that is first in the queue, if the stream cannot carry it."""
+        if self._has_leader.is_set() and (numbered := self.driver.commands.next_to_call()) is not None:
+            self._unary_call = self._calls.spawn(self._call_once(numbered, self.leader))
+
+    async def _call_once(self, numbered: NumberedCommand[C, Ticket[A]], leader: str) -> None:
+        """Make one attempt.  The end of the session cancels it."""
+        commands = self.driver.commands
+        ticket = numbered.ticket
+        call = cast("UnaryCall", numbered.command)
+        lone = LoneCommand(commands, numbered.sequence)
+        response = None
+        try:
+            response = await self._attempt(call, lone, leader)
+        except RefusedError as refused:
+            self._room.release()
+            ticket.fail(refused)
+        except MatchEngineError as error:
+            if not isinstance(error, UnknownOutcomeError) or call.stand_in is None:
+                self._end(error)
+                return
+            # An earlier attempt may have used the sequence.  Either way, the stand-in closes the gap for the others.
+            numbered.command = call.stand_in
+            numbered.is_call = False
+            ticket.fail(error)
+        commands.call_ended()
+        if response is not None:
+            self.answered(ticket, response, 0)
+        self._send_next()
+
+    async def _attempt(self, call: UnaryCall, lone: LoneCommand[C, Ticket[A]], leader: str) -> Any:
+        """The response, or None if the command must be sent again.  Raises the errors of :class:`LoneCommand`."""
+        try:
+            calling = call.send(self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged)
+            response = await self._calls.while_leading(leader, calling)
+            lone.answered(response.sequence, response.status)
+        except MovedError:
+            self.driver.moved_from(leader, "")
+        except grpc.aio.AioRpcError as error:
+            failed = failure(error)
+            lone.failed(failed)
+            if failed.may_retry:
                 self.driver.moved_from(leader, failed.hint)
-            else:
-                return response
+        else:
+            return response
+        return None
 
     async def close(self) -> None:
         """End the session at the cluster, within the timeout; commands in flight fail with StoppedError."""
@@ -465,11 +485,12 @@ class ClientSession(Generic[C, A]):
     def session_over(self, error: MatchEngineError, tickets: list[Ticket[A]]) -> None:
         """The session has ended; these commands have no answer."""
         self._failure = error
+        if self._unary_call is not None:
+            self._unary_call.cancel()
         if self._opened is not None and not self._opened.done():
             self._opened.set_exception(error)
         for ticket in tickets:
-            if not ticket.future.done():
-                ticket.future.set_exception(error)
+            ticket.fail(error)
             if ticket.on_end is not None:
                 ticket.on_end()
         self._has_leader.set()
@@ -492,6 +513,7 @@ class ClientSession(Generic[C, A]):
         if ticket.on_end is not None:
             ticket.on_end()
             self._nodes.answered(self.driver.leader)
+        self._call_if_due()
         if ticket.future.done():
             return
         try:
@@ -516,6 +538,7 @@ class ClientSession(Generic[C, A]):
         """A stream has begun or ended."""
         if on:
             self._has_leader.set()
+            self._call_if_due()
             if self._opened is not None and not self._opened.done():
                 self._opened.set_result(None)
         else:
@@ -529,90 +552,12 @@ class ClientSession(Generic[C, A]):
         self.driver.stop()
         self._calls.cancel()
 
-    async def _wait_until_alone(self) -> None:
-        """Take the whole window, and wait for a leader."""
-        async with self._takes_all:
-            taken = 0
-            try:
-                while taken < self._window:
-                    await self._room.acquire()
-                    taken += 1
-                self._renew_or_raise()
-                await self._until_connected()
-            except BaseException:
-                self._free_places(taken)
-                raise
-
-    def _free_places(self, count: int) -> None:
-        for _ in range(count):
-            self._room.release()
-
 
 def _allows_renewal(ending: MatchEngineError) -> bool:
     """Whether an error has ended only the session, and not the client."""
     if isinstance(ending, SessionClosedError):
         return not ending.is_by_operator
     return isinstance(ending, SessionExpiredError | SessionRefusedError | UnknownOutcomeError)
-
-
-class GrpcStream(Generic[C, A]):
-    """See :class:`client.contracts.CommandStream`: two tasks, one that writes and one that reads."""
-
-    def __init__(self, session: ClientSession[C, A], calls: Calls, leader: str) -> None:
-        self._session = session
-        self._call = session.wire.open(calls.channels.get(leader))
-        spawn_writer = partial(calls.spawn, expected=_BROKEN)
-        self._stream = BundledStream(self._call, spawn_writer, is_client=True)
-        self._more = asyncio.Event()
-        self._tasks = (spawn_writer(self._write_all()), calls.spawn(self._read_all()))
-        session.conversing(on=True)
-
-    def write(self) -> None:
-        """Write the commands that are in the queue."""
-        self._more.set()
-
-    def cancel(self) -> None:
-        """End the stream."""
-        self._session.conversing(on=False)
-        for task in self._tasks:
-            task.cancel()
-        self._stream.close()
-        self._call.cancel()
-
-    async def _write_all(self) -> None:
-        session, commands = self._session, self._session.driver.commands
-        while True:
-            while (numbered := commands.next_to_write()) is not None:
-                await self._stream.write(self._request(numbered))
-                if session.watch is not None:
-                    session.watch()
-            self._more.clear()
-            await self._more.wait()
-
-    async def _read_all(self) -> None:
-        session, driver = self._session, self._session.driver
-        try:
-            while (response := await self._stream.read()) is not grpc.aio.EOF:
-                self._take(response)
-                if session.watch is not None:
-                    session.watch()
-            driver.failed(self, CallFailure("the stream has ended"))
-        except grpc.aio.AioRpcError as error:
-            driver.failed(self, failure(error))
-        except BundleError as error:
-            driver.failed(self, CallFailure(str(error)))
-
-    def _request(self, numbered: NumberedCommand[C, Ticket[A]]) -> Any:
-        commands = self._session.driver.commands
-        return self._session.wire.request(
-            commands.session_id, numbered.sequence, commands.acknowledged, numbered.command, numbered.position
-        )
-
-    def _take(self, response: Any) -> None:
-        part = None
-        if response.more or response.position:
-            part = SliceBounds(response.position, self._session.wire.size(response), response.more)
-        self._session.driver.take(self, response.sequence, response.status, response, part)
 
 
 class SessionClient(Generic[C, A]):

@@ -12,6 +12,8 @@ REASON_KEY: Final = "matchengine-reason"
 LEADER_KEY: Final = "matchengine-leader"
 #: In the metadata of a request: the identity of the cluster for which it is meant.
 CLUSTER_KEY: Final = "matchengine-cluster"
+#: In the initial metadata of a session's stream: the node takes unary calls on it.
+CARRIES_CALLS_KEY: Final = "matchengine-carries-calls"
 
 
 class FailureReason(StrEnum):

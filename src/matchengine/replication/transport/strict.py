@@ -30,6 +30,8 @@ class _StrictServer:
     def __init__(self, server: grpc.aio.Server, refuse: Refuse) -> None:
         self._server = server
         self._refuse = refuse
+        #: The guard of the server, for services that carry the calls of other methods.
+        self.guard = getattr(server, "guard", None)
 
     def add_generic_rpc_handlers(self, handlers: Any) -> None:
         """Do nothing: generated code adds every service a second time, by its methods."""

@@ -12,7 +12,7 @@ from typing import ClassVar, Final, NamedTuple, Protocol
 
 import msgspec
 
-from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, SessionRefusedError
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, SessionRefusedError, UnknownOutcomeError
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
@@ -304,7 +304,7 @@ class SimulatedSession:
 
     def _give_up(self, lone: _Lone) -> None:
         if self._lone is lone:
-            self.lone_failed(lone.command.given_up())
+            self.lone_failed(UnknownOutcomeError(f"sequence {lone.command.sequence} was given up"))
 
     # --- Nodes -----------------------------------------------------------------------------
 
@@ -387,7 +387,7 @@ class _Lone:
     def __init__(self, session: SimulatedSession, ticket: Ticket) -> None:
         self._session = session
         self._ticket = ticket
-        self.command = LoneCommand(session.driver.commands)
+        self.command = LoneCommand(session.driver.commands, session.driver.commands.take_sequence())
 
     def send(self) -> None:
         """Send it to the leader when there is one."""

@@ -1,7 +1,7 @@
 """The client's commands that are not orders: instruments, limits, grants, money and calendars.
 
-Rules of this file.  Orders share a stream to the leader.  Each of these commands is a call of its own, which takes a
-sequence number of the same session.
+Rules of this file.  Each of these commands takes a sequence number of the session, in one queue with the orders.  It
+travels on their stream if the leader carries calls, and otherwise as a unary call.
 """
 
 from __future__ import annotations
@@ -10,29 +10,34 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
-from typing import Any, Final, Literal, Unpack
+from typing import Any, Final, Literal, Unpack, cast
 
-import grpc
+from google.protobuf.message_factory import GetMessageClass
 
 from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
+from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
-from matchengine.exchange.layout import MAX_COMMANDS
+from matchengine.exchange.layout import KIND_ORDERS, MAX_COMMANDS
 from matchengine.exchange.types import Reason
+from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.client.session import SessionClient
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, above_share, used_for_another
+from matchengine.replication.transport.grpc_endpoints import MAX_REQUEST_BYTES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
-from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
-from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import LimitArguments, LimitsChange, RuleArguments, decimal_text, whole_number
-from matchengine.venue.client.order_wire import Batch
+from matchengine.venue.client.order_wire import Batch, MethodCall
 
 #: In one request.
 MAX_FUNDINGS: Final = 1000
 #: Each of a trade's two orders can end once while a bust is in flight.
 _BUST_ATTEMPTS: Final = 3
+#: A larger request would end the stream.  The rest of a message is for the method's name and the session's numbers.
+_MAX_CALL_BYTES: Final = MAX_REQUEST_BYTES - 1024
+_ORDER_ENTRY: Final = pb.DESCRIPTOR.services_by_name["OrderEntry"]
+_TRADING_TIME: Final = trading_time_pb2.DESCRIPTOR.services_by_name["TradingTime"]
 _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
 
 
@@ -387,41 +392,39 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._change_calendar("RemoveCalendar", trading_time_pb2.RemoveCalendarRequest(name=name))
 
     async def _change_calendar(self, method: str, request: Any) -> None:
-        response = await self._unary_call(method, request, "the calendars may still change", TradingTimeStub)
+        response = await self._unary_call(method, request, "the calendars may still change", _TRADING_TIME)
         if response.refusal:
             raise RefusedError(f"calendar {request.name!r}: {response.refusal}")
 
     async def repair_time(self) -> int:
         """Set the exchange's time back if it is ahead of the nodes' clocks; return the correction in nanoseconds."""
         request = trading_time_pb2.RepairTimeRequest()
-        response = await self._unary_call("RepairTime", request, "time may still be set back", TradingTimeStub)
+        response = await self._unary_call("RepairTime", request, "time may still be set back", _TRADING_TIME)
         return int(response.set_back)
 
-    async def _unary_call(self, method: str, request: Any, timeout_hint: str, stub: Any = OrderEntryStub) -> Any:
-        """The response to a command that is not part of the stream.
-
-        ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
-        """
+    async def _unary_call(self, method: str, request: Any, timeout_hint: str, service: Any = _ORDER_ENTRY) -> Any:
+        """The response of a ``service``'s method; ``request`` is complete but for the session's numbers."""
+        if (size := request.ByteSize()) > _MAX_CALL_BYTES:
+            raise RefusedError(f"{method}: a request of {size} bytes is above the limit of {_MAX_CALL_BYTES}")
+        response_type = GetMessageClass(service.methods_by_name[method].output_type)
+        call = MethodCall(f"/{service.full_name}/{method}", request, response_type, self._stand_in())
         is_sent = False
 
-        async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
+        def on_queued(is_queued: bool) -> None:
             nonlocal is_sent
-            is_sent = True
-            request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
-            try:
-                return await getattr(stub(channel), method)(request)
-            except grpc.aio.AioRpcError as error:
-                if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
-                    raise
-                # Still an error of gRPC, by which the session judges whether it can use the sequence again.
-                text = f"{method}: the leader is too old for this call, or is not an exchange; upgrade the nodes"
-                raise grpc.aio.AioRpcError(error.code(), grpc.aio.Metadata(), grpc.aio.Metadata(), text) from error
+            is_sent = is_queued
 
         try:
             async with asyncio.timeout(self.timeout_s):
-                return await self.session.alone(call, self.timeout_s)
+                response = await self.session.call(cast("Batch", call), on_queued)
         except TimeoutError:
             raise self._no_answer(is_sent=is_sent, hint=timeout_hint) from None
+        return call.response_in(response.call)
+
+    def _stand_in(self) -> bytes | None:
+        """An empty batch of orders, unless the client is a funder, whose stream refuses every batch."""
+        is_funder = self.channels.identity().startswith(f"{AccessRole.FUNDER.name.lower()} ")
+        return None if is_funder else pack_batch(b"", KIND_ORDERS)
 
 
 def _timeout_hint_for(request: pb.FundRequest | pb.FundWithOptionsRequest) -> str:

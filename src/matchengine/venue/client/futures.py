@@ -10,10 +10,11 @@ from matchengine.errors import RefusedError
 from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2
-from matchengine.v1.futures_pb2_grpc import FuturesStub
 from matchengine.venue.client.administration import AdministrationClient
 from matchengine.venue.client.arguments import decimal_text, whole_number
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
+
+_FUTURES: Final = futures_pb2.DESCRIPTOR.services_by_name["Futures"]
 
 #: Cap, maximum leverage, and maintenance rate in millionths, as in Binance's explanation of its liquidation price.
 DEFAULT_BRACKETS: Final = (
@@ -126,7 +127,7 @@ class FuturesClient(AdministrationClient):
         await self._operate("SetExempt", request, "the exemptions may still change")
 
     async def _operate(self, method: str, request: Any, timeout_hint: str) -> None:
-        response = await self._unary_call(method, request, timeout_hint, FuturesStub)
+        response = await self._unary_call(method, request, timeout_hint, _FUTURES)
         if response.reason:
             raise RefusedError(f"{response.reason}: {response.text}" if response.text else response.reason)
 

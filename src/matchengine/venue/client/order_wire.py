@@ -1,4 +1,4 @@
-"""The forms of a batch, and its messages on the stream of a session."""
+"""The forms of a batch and of an administrative call, and their messages on the stream of a session."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import grpc
 
+from matchengine.errors import RefusedError, UnknownOutcomeError
 from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.levels import ATTRIBUTE_FLAGS, CONDITIONS
 from matchengine.replication.contracts.levels import DEADLINES
@@ -33,6 +34,48 @@ class TimedBatch(NamedTuple):
 
     batch: bytes | Sequence[pb.Command] | pb.SubmitRequest
     windows: Sequence[Window | None]
+
+
+class MethodCall(NamedTuple):
+    """See :class:`matchengine.replication.client.session.UnaryCall`; ``method`` is ``/SERVICE/METHOD``."""
+
+    method: str
+    request: Any
+    response_type: Any
+    stand_in: bytes | None
+
+    async def send(
+        self, channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int
+    ) -> pb.SubmitResponse:
+        """Call the method itself, for a stream that cannot carry the call."""
+        request = self.request
+        request.session_id = session_id
+        request.sequence = sequence
+        request.acknowledged = acknowledged
+        method: Any = channel.unary_unary(self.method, type(request).SerializeToString, self.response_type.FromString)
+        try:
+            response = await method(request)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+                raise
+            # Still an error of gRPC, by which the session judges whether it can use the sequence again.
+            nothing = grpc.aio.Metadata()
+            raise grpc.aio.AioRpcError(error.code(), nothing, nothing, self._unknown_method()) from error
+        result = pb.CallResult(response=response.SerializeToString())
+        return pb.SubmitResponse(sequence=response.sequence, status=response.status, call=result)
+
+    def response_in(self, result: pb.CallResult) -> Any:
+        """The method's response; raises RefusedError, or UnknownOutcomeError if only a repetition was refused."""
+        if not result.code:
+            return self.response_type.FromString(result.response)
+        text = self._unknown_method() if result.code == grpc.StatusCode.UNIMPLEMENTED.value[0] else result.details
+        if result.was_executed:
+            raise UnknownOutcomeError(f"the call was executed, but its response is lost, and a retry got: {text}")
+        raise RefusedError(text)
+
+    def _unknown_method(self) -> str:
+        name = self.method.rpartition("/")[2]
+        return f"{name}: the leader is too old for this call, or is not an exchange; upgrade the nodes"
 
 
 #: A packed batch (see docs/specifications/layout.md), or commands with decimal strings.
@@ -73,7 +116,7 @@ class OrderWire:
         return OrderEntryStub(channel).Stream()
 
     def request(
-        self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
+        self, session_id: int, sequence: int, acknowledged: int, command: Batch | MethodCall, position: int
     ) -> pb.SubmitRequest:
         """See :class:`matchengine.replication.client.session.Wire`."""
         batch, windows = command if isinstance(command, TimedBatch) else (command, ())
@@ -81,6 +124,9 @@ class OrderWire:
             request = batch
         elif isinstance(batch, bytes):
             request = pb.SubmitRequest(packed=batch)
+        elif isinstance(batch, MethodCall):
+            call = pb.CarriedCall(method=batch.method, request=batch.request.SerializeToString())
+            request = pb.SubmitRequest(call=call)
         else:
             request = typed_request(batch)
         request.session_id = session_id
@@ -103,13 +149,15 @@ class OrderWire:
         else:
             (request.deadline,) = deadlines_ns
 
-    def command_bytes(self, command: Batch) -> int:
+    def command_bytes(self, command: Batch | MethodCall) -> int:
         """See :class:`matchengine.replication.client.session.Wire`."""
         batch = command.batch if isinstance(command, TimedBatch) else command
         if isinstance(batch, bytes):
             return len(batch)
         if isinstance(batch, pb.SubmitRequest):
             return batch.ByteSize()
+        if isinstance(batch, MethodCall):
+            return int(batch.request.ByteSize())
         return sum(each.ByteSize() for each in batch)
 
     def size(self, response: pb.SubmitResponse) -> int:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from matchengine.errors import NotLeaderError
 from matchengine.exchange.codec import CommandRecord, pack_batch, unpack_definition, unpack_listed
 from matchengine.exchange.decimals import MAX_TEXT, format_mark, format_rare_units, mark_decimals, parse_units
 from matchengine.exchange.futures.contracts import (
@@ -24,7 +23,7 @@ from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.types import FuturesCommand, Reason
 from matchengine.replication.admission.caller import caller_identity
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
-from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
+from matchengine.replication.ingress.session_requests import NumberedRequest
 from matchengine.replication.server.checks import check_numbering, require_at_most, require_level
 from matchengine.replication.server.errors import unary
 from matchengine.replication.server.sessions import sessions_of
@@ -32,6 +31,8 @@ from matchengine.util.answers import whole
 from matchengine.v1 import futures_pb2 as pb
 from matchengine.v1.futures_pb2_grpc import FuturesServicer, add_FuturesServicer_to_server
 from matchengine.venue.server.accounts import require_account
+from matchengine.venue.server.carried_calls import CallRequests
+from matchengine.venue.server.catching_up import CatchingUp
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.futures_views import page_of_positions, wire_contract, wire_wallet
 from matchengine.venue.server.instrument_rules import pack_instrument
@@ -69,7 +70,8 @@ class FuturesService(FuturesServicer):
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
-        self._requests = SessionRequests(node, sessions_of(node))
+        self._requests = CallRequests(node, sessions_of(node))
+        self._catching_up = CatchingUp(node)
         self._leases = Leases()
 
     @unary
@@ -121,9 +123,7 @@ class FuturesService(FuturesServicer):
         """Check what all commands have in common, and wait until this leader knows all contracts."""
         check_numbering(request.session_id, request.sequence, request.acknowledged)
         await require_level(self._node, "futures", machine=FUTURES)
-        if not self._node.is_leader:
-            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
-        await self._node.read_index()
+        await self._catching_up.wait()
         return engine_of(self._node)
 
     async def _operate(self, request: NumberedRequest, commands: Sequence[CommandRecord]) -> pb.FuturesChangeResponse:

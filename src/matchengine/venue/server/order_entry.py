@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import grpc
 from msgspec.structs import replace
 
-from matchengine.errors import BusyError, ForbiddenError, NotLeaderError
+from matchengine.errors import BusyError, ForbiddenError
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -26,7 +26,6 @@ from matchengine.exchange.codec import (
     REPORT_BYTES,
     answer_header,
     batch_header,
-    pack_batch,
     unpack_listed,
     unpack_reports,
 )
@@ -44,7 +43,9 @@ from matchengine.exchange.levels import (
 from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_funding, unpack_outcomes
 from matchengine.exchange.types import ExecType, Listing, Reason
 from matchengine.replication.admission.caller import CALLER
+from matchengine.replication.admission.carried_call import Carrier
 from matchengine.replication.auth.identity import AccessRole
+from matchengine.replication.contracts.failures import CARRIES_CALLS_KEY
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -66,6 +67,8 @@ from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
 from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
+from matchengine.venue.server.carried_calls import WITHOUT_EFFECT, CallRequests, CarryingStream
+from matchengine.venue.server.catching_up import CatchingUp
 from matchengine.venue.server.funding_ids import fund_once
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
@@ -89,6 +92,7 @@ from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
+    from matchengine.replication.admission.guard import Guard
     from matchengine.replication.contracts.backend import Outcome
     from matchengine.replication.host.raft_node import RaftNode
 
@@ -98,8 +102,6 @@ SERVICE: Final = "matchengine.v1.OrderEntry"
 REPORTS_PER_SLICE: Final = 1024
 #: Of a listing in one response; they take about a millisecond.
 _INSTRUMENTS_AT_ONCE: Final = 256
-#: Stands in for an outdated batch without a table.  It changes no session of a gateway, and so does nothing.
-_OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
 #: How the identity of a funder begins.
 _FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
 
@@ -115,12 +117,7 @@ class _Batches:
         self._requests = requests
         self._rate = rate
         self._ids = ids
-        #: Counts the changes of leadership; ``_caught_up_in`` is that count at the last linearizable read.
-        self._leadership, self._caught_up_in = 0, -1
-        node.on_leadership(self._leadership_changed)
-
-    def _leadership_changed(self, _leading: bool) -> None:
-        self._leadership += 1
+        self.caught_up = CatchingUp(node).wait
 
     async def propose(self, request: pb.SubmitRequest) -> PendingOutcome:
         if CALLER.get().startswith(_FUNDER):
@@ -142,7 +139,7 @@ class _Batches:
             await self.caught_up()
             if self._knows_later_listing(request.listing):
                 # Without the key, which has to stay free for the batch that is packed again.
-                return await self._requests.propose(request, _OUTDATED)
+                return await self._requests.propose(request, WITHOUT_EFFECT)
         if (delay_s := self._rate.take(request.session_id, count)) > 0:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
         key = await self._key(request.key) if request.HasField("key") else None
@@ -212,7 +209,7 @@ class _Batches:
         if not self._knows_later_listing(request.listing):
             return False
         is_all_refused = bool(statuses) and SESSION_OK not in statuses
-        # A trader may not change sessions, so this is its answer to _OUTDATED.
+        # A trader may not change sessions, so this is its answer to WITHOUT_EFFECT.
         return is_all_refused or refusal(reply.payload) == Reason.MALFORMED_BATCH.name
 
     def _response(self, request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) -> pb.SubmitResponse:
@@ -238,17 +235,6 @@ class _Batches:
                 response.listing.level = level
                 response.listing.instruments.extend(wire_instrument(engine, each) for each in lacking)
         return response
-
-    async def caught_up(self) -> None:
-        """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead.
-
-        A new leader may not have applied all that was committed before it.  One read per leadership is enough.
-        """
-        if not self._node.is_leader:
-            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
-        while self._caught_up_in != (leadership := self._leadership):
-            await self._node.read_index()
-            self._caught_up_in = leadership
 
     async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
         statuses, reply = take_statuses(request, decode_answer(outcome.result))
@@ -308,13 +294,14 @@ def _outcomes_in(moved: Answer, packed: bytes, sequence: int) -> list[MoneyOutco
 
 
 class OrderEntryService(OrderEntryServicer):
-    """See ``proto/matchengine/v1/exchange.proto``."""
+    """See ``proto/matchengine/v1/exchange.proto``.  Streams carry calls if there is a ``guard`` to find the methods."""
 
-    def __init__(self, node: RaftNode, rate: OrderRate) -> None:
+    def __init__(self, node: RaftNode, rate: OrderRate, guard: Guard | None = None) -> None:
         self._node = node
-        self._requests = SessionRequests(node, sessions_of(node))
+        self._guard = guard
+        self._requests = CallRequests(node, sessions_of(node))
         self._ids = IdAdmission(node)
-        self._batches = _Batches(node, self._requests, rate, self._ids)
+        self._batches = _Batches(node, SessionRequests(node, sessions_of(node)), rate, self._ids)
 
     @unary
     async def Submit(self, request: pb.SubmitRequest) -> pb.SubmitResponse:
@@ -324,8 +311,13 @@ class OrderEntryService(OrderEntryServicer):
     async def Stream(
         self, _requests: object, context: grpc.aio.ServicerContext[pb.SubmitRequest, pb.SubmitResponse]
     ) -> None:
-        """Execute batches in order, many in flight."""
-        await answer_stream(self._batches, context)
+        """Execute batches and carried calls in order, many in flight."""
+        if self._guard is None:
+            await answer_stream(self._batches, context)
+            return
+        await context.send_initial_metadata(((CARRIES_CALLS_KEY, "1"),))
+        carrier = Carrier(context.peer(), context.auth_context(), context.invocation_metadata())
+        await answer_stream(CarryingStream(self._node, self._requests, self._batches, self._guard, carrier), context)
 
     @unary
     async def AddInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
@@ -527,5 +519,5 @@ def add_order_entry(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     if node.config.order_entry:
         node.add_endpoint(OrderEntryPort(node, node.config.order_entry, rate))
     node.run_until_stopped(end_orders(node))
-    add_OrderEntryServicer_to_server(OrderEntryService(node, rate), server)
+    add_OrderEntryServicer_to_server(OrderEntryService(node, rate, getattr(server, "guard", None)), server)
     return (SERVICE,)

@@ -15,7 +15,7 @@ from matchengine.exchange.levels import SPECIAL_DAYS, TRADING_DAYS
 from matchengine.exchange.types import Reason, Rule
 from matchengine.replication.contracts.levels import TIME_REPAIR
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
-from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
+from matchengine.replication.ingress.session_requests import NumberedRequest
 from matchengine.replication.replica.clock_comparison import MAX_OFFSET_NS, offset_text
 from matchengine.replication.server.checks import check_numbering, require_at_most, require_level
 from matchengine.replication.server.errors import unary
@@ -23,6 +23,7 @@ from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions.envelopes import repair_time_envelope
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeServicer, add_TradingTimeServicer_to_server
+from matchengine.venue.server.carried_calls import CallRequests
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of
 from matchengine.venue.server.translation import execute, refusal
@@ -50,7 +51,7 @@ class TradingTimeService(TradingTimeServicer):
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
-        self._requests = SessionRequests(node, sessions_of(node))
+        self._requests = CallRequests(node, sessions_of(node))
 
     @unary
     async def Calendars(self, request: pb.CalendarsRequest) -> pb.CalendarsResponse:
