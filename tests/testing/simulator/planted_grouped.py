@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from planting import F, Planted, around, edited, like, steady
+from planting import F, Planted, around, edited, like, nothing, replaced, steady
 from plants import execute_again_at_once
 
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
+from matchengine.replication.ingress.group_commit import GroupCommit
 from matchengine.replication.ingress.grouped_commands import GroupedCommands, GroupLimits
 from matchengine.replication.sessions import SessionLimits
 from matchengine.replication.sessions.grouped import GroupedExecution
@@ -53,6 +54,10 @@ GROUPED = (
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
             habits=like(grouping, group_limits=GroupLimits(large_bytes=200))),
+    Planted("commands wait for the entry in flight, however long it takes", "", "short waits",
+            replaced(GroupCommit, "_limit_wait", nothing), (), habits=slow),
+    Planted("the timer of the group commit is set only once", "", "short waits",
+            edited(GroupCommit.begin, {"self._timer = None": "pass"}), (), habits=slow),
     Planted("commands are gathered before the feature level allows it", "", "progress",
             edited(GroupedCommands.propose, {"level < GROUPED_COMMANDS": "False"}), (),
             habits=like(grouping, library_levels=()), saying="refused: .*MALFORMED"),

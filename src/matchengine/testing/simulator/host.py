@@ -73,6 +73,7 @@ class SimulatedHost:
         #: What the process offers to clients and other nodes.
         self.services: SimulatedServices | None = None
         self.paused = False
+        self.resumed_at = 0
         self.backlog: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         #: Whether something was done to the disk that the node need not survive.
         self.is_damaged = False
@@ -266,6 +267,7 @@ class SimulatedHost:
         if not self.paused:
             return
         self.paused = False
+        self.resumed_at = self._context.timeline.now
         process, backlog = self.process, self.backlog
         while backlog and process is not None:
             action, args = backlog.popleft()

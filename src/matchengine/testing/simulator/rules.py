@@ -48,7 +48,13 @@ from matchengine.testing.simulator.node_rules import (
 )
 from matchengine.testing.simulator.oracle import Oracle, digest
 from matchengine.testing.simulator.request_rules import GatewayRequests
-from matchengine.testing.simulator.session_rules import HeldAnswers, LivingSessions, OrderOfCommands, OwnAnswers
+from matchengine.testing.simulator.session_rules import (
+    HeldAnswers,
+    LivingSessions,
+    OrderOfCommands,
+    OwnAnswers,
+    ShortWaits,
+)
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 from matchengine.testing.simulator.snapshot_rules import StorableState
 from matchengine.testing.simulator.watch_rules import OrderedWatches
@@ -472,6 +478,7 @@ RULES: Final[tuple[type[Checker], ...]] = (
     LivingSessions,
     HeldAnswers,
     OrderOfCommands,
+    ShortWaits,
     OwnAnswers,
     FollowedFeeds,
     GatewayRequests,

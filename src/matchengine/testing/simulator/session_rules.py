@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from typing import Final
 
 from matchengine.errors import MatchEngineError, SessionExpiredError
+from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
@@ -13,13 +15,16 @@ from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.gateway_requests import KEYED_SESSIONS
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, commands_in
-from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.testing.simulator.simulated_process import LATE_TURN_US, SimulatedProcess
+from matchengine.testing.simulator.timeline import SECOND
 from matchengine.util.answers import whole
 
 #: Once in this many indexes, and after every restore, what the sessions hold is counted.
 _COUNTED: Final = 8
 #: Faults after which neither stamps nor a leader's own clock say how much time has passed.
 _CLOCKS: Final = ("clock-jump", "drift")
+#: The wait for the entry in flight, and for the end of a turn.
+_MAX_WAIT_US: Final = round(MAX_WAIT_S * SECOND) + max(LATE_TURN_US)
 
 
 class LivingSessions(Checker):
@@ -97,6 +102,29 @@ class OrderOfCommands(Checker):
             if command != next((each for each in asked if each.session == command.session), None):
                 self.broken(f"{process.id} proposes a command of session {command.session} out of turn")
             asked.remove(command)
+
+
+class ShortWaits(Checker):
+    """A command waits for company for a few milliseconds at most, however long the entry before it takes."""
+
+    name = "short waits"
+
+    def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
+        super().__init__(context, seen, oracle)
+        #: When each process got the commands that it has not proposed yet, by their sessions.
+        self._asked_at: defaultdict[tuple[SimulatedProcess, int], deque[int]] = defaultdict(deque)
+
+    def asked(self, process: SimulatedProcess, command: SessionCommand) -> None:
+        """See :class:`Checker`."""
+        self._asked_at[process, command.session_id].append(self.context.timeline.now)
+
+    def proposed(self, process: SimulatedProcess, data: bytes) -> None:
+        """See :class:`Checker`; no timer runs in a paused process, so the wait counts from the end of a pause."""
+        for command in commands_in(data):
+            since = max(self._asked_at[process, command.session].popleft(), process.host.resumed_at)
+            waited_us = self.context.timeline.now - since
+            if waited_us > _MAX_WAIT_US:
+                self.broken(f"{process.id} proposes a command of session {command.session} after {waited_us} us")
 
 
 class OwnAnswers(Checker):

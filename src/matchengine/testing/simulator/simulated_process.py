@@ -43,7 +43,7 @@ _LONG_STEPS: Final = 4
 _IMAGINED: Final = 400
 #: A busy process takes a while to come to the work that it was woken for.
 _LATE: Final = 0.1
-_LATE_US: Final = (20, 2_000)
+LATE_TURN_US: Final = (20, 2_000)
 
 
 class ProcessHost(Protocol):
@@ -53,6 +53,8 @@ class ProcessHost(Protocol):
     address: str
     disk: SimulatedDisk
     paused: bool
+    #: When its last pause ended.
+    resumed_at: int
     #: What reaches the process while it is paused.
     backlog: deque[tuple[Callable[..., None], tuple[Any, ...]]]
     is_damaged: bool
@@ -320,7 +322,7 @@ class SimulatedProcess:
     def _pump_soon(self) -> None:
         self._pump_due = False
         if self._chance.random() < _LATE:
-            self.context.timeline.after(self._chance.skewed(*_LATE_US), self.enter, self._pump)
+            self.context.timeline.after(self._chance.skewed(*LATE_TURN_US), self.enter, self._pump)
         else:
             self._pump()
 
