@@ -33,7 +33,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.spot_listing import unpack_spot_listing
 from matchengine.exchange.types import CommandType, ExecType, Listing, Reason, Rule, Side
-from matchengine.replication.raft.types import Entry
+from matchengine.replication.raft.types import Entry, Index
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import Seen
@@ -72,7 +72,8 @@ class ListedInstruments(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: set[bytes] = set()
+        #: With their indexes, because empty batches are equal, and orders may expire with any of them.
+        self._executed: set[tuple[Index, bytes]] = set()
         #: All instruments by their numbers, and the latest one of each symbol.
         self._listed: dict[int, _Listed] = {}
         self._latest: dict[bytes, _Listed] = {}
@@ -88,9 +89,9 @@ class ListedInstruments(Checker):
         exchange = process.user
         if not isinstance(exchange, RecordedExchange):
             return
-        if entry.data not in self._executed:
+        if (entry.index, entry.data) not in self._executed:
             # Some node has executed every entry before, so this is the first time in the order of the log.
-            self._executed.add(entry.data)
+            self._executed.add((entry.index, entry.data))
             self._read(process, entry, exchange)
             if answer_header(answer).kind == KIND_SPOT_LISTING:
                 self._list_spot(process, entry, exchange.engine, *unpack_listed(answer))
