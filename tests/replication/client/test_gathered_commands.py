@@ -8,13 +8,15 @@ from async_waiting import until
 from matchengine import Client, Levels
 from matchengine.errors import NotSentError, SessionRefusedError, StoppedError
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
+from matchengine.replication.host import group
 from matchengine.replication.sessions import raise_levels_envelope
 
 COMMANDS = [b"%d" % number for number in range(200)]
 
 
 @pytest.fixture
-async def cluster(memory_cluster):
+async def cluster(memory_cluster, monkeypatch):
+    monkeypatch.setattr(group, "perf_counter", lambda: 0.0)  # commands take no time
     async with memory_cluster(2) as cluster:
         cluster.knows_slices = True
         cluster.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
@@ -37,7 +39,33 @@ async def apply_all(cluster, client, commands):
 
 async def test_concurrent_commands_share_requests(cluster, client):
     await apply_all(cluster, client, COMMANDS)
+    cluster.recorder.commands.clear()
+    cluster.batches.clear()
+    await apply_all(cluster, client, COMMANDS)
     assert [size for _, size in cluster.batches] == [128, 72]
+
+
+async def test_slow_commands_get_their_sequences_a_window_at_a_time(cluster, client, monkeypatch):
+    monkeypatch.setattr(cluster.machine, "window_of", lambda _session_id: 64)
+    await client.apply(b"learns the window")
+    cluster.recorder.commands.clear()
+    cluster.batches.clear()
+    await apply_all(cluster, client, COMMANDS)
+    assert [size for _, size in cluster.batches] == [64, 64, 64, 8]
+
+
+async def test_after_an_outage_only_a_window_of_commands_that_were_given_up_is_executed(cluster, client, monkeypatch):
+    monkeypatch.setattr(cluster.machine, "window_of", lambda _session_id: 64)
+    await client.apply(b"learns the window")
+    cluster.recorder.commands.clear()
+    cluster.leader = None
+    calls = [asyncio.create_task(client.apply(command)) for command in COMMANDS]
+    await until(lambda: len(client.session.driver.commands) > 0)
+    for call in calls:
+        call.cancel()
+    cluster.leader = cluster.nodes[1]
+    await client.apply(b"last")
+    assert cluster.recorder.commands == [*COMMANDS[:64], b"last"]
 
 
 @pytest.mark.parametrize("is_successor_old", [False, True])

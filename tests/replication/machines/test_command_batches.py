@@ -160,3 +160,16 @@ async def test_a_command_that_is_given_up_while_there_is_no_leader_is_not_sent()
     calls = SharedCalls(call)
     impatient, patient = (asyncio.create_task(calls.execute(pb.ExecuteRequest(command=each))) for each in (b"a", b"b"))
     assert await patient == b"did b"
+
+
+async def test_a_follower_forwards_no_more_commands_than_the_leaders_window():
+    sizes = []
+
+    async def call(make_request):
+        sizes.append(1 + len(make_request().further))
+        await asyncio.sleep(0)
+        return pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], window=100)
+
+    calls = SharedCalls(call)
+    await asyncio.gather(*(calls.execute(pb.ForwardRequest()) for _ in range(300)))
+    assert sizes == [64, 100, 100, 36]
