@@ -2,13 +2,14 @@
 
 import asyncio
 import math
+import random
 from collections import Counter
 from itertools import chain, repeat
 from unittest.mock import Mock
 
 import pytest
 
-from matchengine.replication.client.distances import MAX_CALLS, MEASUREMENTS
+from matchengine.replication.client.distances import FIRST_CALLS, KEPT_CALLS
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
@@ -130,7 +131,7 @@ async def test_a_named_node_comes_first_although_it_is_distant():
 
 async def test_a_handshake_and_late_answers_are_no_distance():
     reader = Reader(a=NEAR_S, b=NEAR_S, c=NEAR_S)
-    reader.times_s["b"] = chain(repeat(FAR_S, MAX_CALLS - 1), repeat(NEAR_S))
+    reader.times_s["b"] = chain(repeat(FAR_S, FIRST_CALLS - 1), repeat(NEAR_S))
     await reader.survey()
     assert reader.shares() == {"a": 20, "b": 20, "c": 20}
 
@@ -139,8 +140,29 @@ async def test_a_handshake_and_late_answers_are_no_distance():
 async def test_a_node_stays_near_until_it_has_been_slow_for_long(late_s):
     reader = await surveyed()
     reader.times_s["b"] = repeat(late_s)
-    await reader.survey(MEASUREMENTS - 1)
+    await reader.survey(KEPT_CALLS - 1)
     assert reader.shares() == {"a": 20, "b": 20, "c": 20}
     assert reader.is_kept("b")
     await reader.survey()
     assert reader.shares() == {"a": 30, "c": 30}
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_a_busy_machine_neither_narrows_the_choice_nor_hides_a_distant_node(seed):
+    def noisy_s(name):
+        chance = random.Random(f"{seed} {name}")
+        while True:
+            yield chance.uniform(0.005, 0.05)
+
+    reader = Reader(a=NEAR_S, b=NEAR_S, c=NEAR_S, far=FAR_S)
+    reader.times_s = {name: noisy_s(name) for name in "abc"} | {"far": repeat(FAR_S)}
+    for _ in range(2 * KEPT_CALLS):
+        await reader.survey()
+        assert reader.shares() == {"a": 20, "b": 20, "c": 20}
+
+
+async def test_one_lucky_call_does_not_make_the_other_nodes_distant():
+    reader = Reader(a=0.03, b=0.03, c=0.03)
+    reader.times_s["a"] = chain([NEAR_S], repeat(0.03))
+    await reader.survey()
+    assert reader.shares() == {"a": 20, "b": 20, "c": 20}

@@ -1,7 +1,8 @@
 """How far a client is from each node.
 
-Rules of this file.  A handshake or a busy process can lengthen a call, but nothing can shorten it.  So a node's round
-trip is that of its fastest recent call: one fast answer makes a node near, and only many slow ones make it distant.
+Rules of this file.  A handshake or a busy process can lengthen a call, but nothing can shorten it.  So a node is
+distant only if even its fastest recent call is clearly slower than the usual call to the nearest node.  Noise thus
+widens the choice of nodes, and does not narrow it.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import asyncio
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable
+from statistics import median
 from typing import Final, TypeAlias
 
 import grpc
@@ -21,10 +23,10 @@ from matchengine.util import real_time
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
-#: The maximum number of calls to a node in one measurement.
-MAX_CALLS: Final = 6
-#: So many measurements of a node count.  They span at least a minute, which outlasts a burst of load.
-MEASUREMENTS: Final = 12
+#: A measurement makes this many calls to each node if one of the nodes is new, and otherwise one.
+FIRST_CALLS: Final = 10
+#: So many calls to a node count.  They span over a minute, which outlasts a burst of load.
+KEPT_CALLS: Final = 24
 
 #: The seconds that one call takes on a channel; infinite if the node does not answer.
 CallTimer: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[float]]
@@ -45,32 +47,27 @@ class Distances:
     """The round trips to nodes, by their addresses."""
 
     def __init__(self) -> None:
-        self._measurements: dict[str, deque[float]] = {}
-        self._round_trips_s: dict[str, float] = {}
+        self._calls_s: dict[str, deque[float]] = {}
+        self._fastest_s: dict[str, float] = {}
+        #: The median call of each node that has answered its last one.
+        self._usual_s: dict[str, float] = {}
 
     async def measure(self, addresses: Collection[str], time_call_to: Callable[[str], Awaitable[float]]) -> None:
-        """Measure these nodes once more, and forget all others."""
-        results_s = await asyncio.gather(*(_fastest_call_s(each, time_call_to) for each in addresses))
-        earlier = self._measurements
-        self._measurements = {}
-        for address, result_s in zip(addresses, results_s, strict=True):
-            self._measurements[address] = deque([*earlier.get(address, ()), result_s], MEASUREMENTS)
-        self._round_trips_s = {address: min(recent_s) for address, recent_s in self._measurements.items()}
+        """Time further calls to these nodes, and forget all other nodes."""
+        has_new_node = any(address not in self._calls_s for address in addresses)
+        calls_s = {address: deque(self._calls_s.get(address, ()), KEPT_CALLS) for address in addresses}
+        answering = [*addresses]
+        # All nodes are called at the same moments, so that a busy client delays them alike.
+        for _ in range(FIRST_CALLS if has_new_node else 1):
+            results_s = await asyncio.gather(*map(time_call_to, answering))
+            for address, took_s in zip(answering, results_s, strict=True):
+                calls_s[address].append(took_s)
+            answering = [address for address in answering if math.isfinite(calls_s[address][-1])]
+        self._calls_s = calls_s
+        self._fastest_s = {address: min(calls_s[address]) for address in addresses}
+        self._usual_s = {address: median(filter(math.isfinite, calls_s[address])) for address in answering}
 
     def distant(self, usable: Iterable[str]) -> set[str]:
         """The measured nodes that are not about as near as the nearest ``usable`` one that still answers."""
-        round_trips_s = self._round_trips_s
-        answering = [each for each in usable if each in round_trips_s and self._measurements[each][-1] < math.inf]
-        shortest_s = min((round_trips_s[each] for each in answering), default=math.inf)
-        return {address for address, round_trip_s in round_trips_s.items() if not is_near(round_trip_s, shortest_s)}
-
-
-async def _fastest_call_s(address: str, time_call_to: Callable[[str], Awaitable[float]]) -> float:
-    fastest_s = math.inf
-    for _ in range(MAX_CALLS):
-        took_s = await time_call_to(address)
-        fastest_s = min(fastest_s, took_s)
-        is_near_whatever_the_others_take = is_near(took_s, 0.0)
-        if is_near_whatever_the_others_take or took_s == math.inf:
-            break
-    return fastest_s
+        shortest_s = min((self._usual_s.get(address, math.inf) for address in usable), default=math.inf)
+        return {address for address, fastest_s in self._fastest_s.items() if not is_near(fastest_s, shortest_s)}
