@@ -12,6 +12,7 @@ from planting import (
     hasty,
     hasty_short,
     like,
+    never,
     nothing,
     replaced,
     several,
@@ -52,8 +53,8 @@ NODE = (
     Planted("a node reads before it has applied the read index", "thesis 6.4", "linearizable reads",
             replaced(linearizable_read, "wait_readable", read_what_is_here), ELECTIONS, habits=steady),
     Planted("a follower's read joins the question that is in flight", "thesis 6.4", "linearizable reads",
-            edited(SharedReads._send, {"self._send(leader_address)":
-                                       "reads.extend(self._waiting); self._waiting = []"}),
+            several(replaced(SharedReads, "_limit_wait", never),
+                    edited(SharedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
             (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=like(steady, think_us=5000), seed=7),
     Planted("answered calls are kept", "", "bounded memory",
             edited(Replica._respond, {"self._calls.pop(respond.token)": "self._calls[respond.token]"}),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from planting import ELECTIONS, F, Planted, around, edited, like, steady
+from planting import ELECTIONS, F, Planted, around, edited, like, never, replaced, several, steady
 from plants import join_round
 
 from matchengine.replication.client.read_queue import ReadQueue
@@ -34,8 +34,8 @@ READS = (
     Planted("a later message joins the leader's round that has begun", "thesis 6.4", "confirmed reads",
             around(ReadRounds, "add", join_round), (F.DELAY, F.SLOW_LINK), habits=hurried),
     Planted("a later message joins the follower's question that is in flight", "thesis 6.4", "linearizable reads",
-            edited(SharedReads._send, {"self._send(leader_address)":
-                                       "reads.extend(self._waiting); self._waiting = []"}),
+            several(replaced(SharedReads, "_limit_wait", never),
+                    edited(SharedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
             (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=2),
     # --- grants ---
     Planted("only the first read of a message needs a grant", "", "granted accounts",
