@@ -134,7 +134,7 @@ async def test_a_deposed_leader_is_left_although_its_successor_answered_the_same
 
 
 async def test_a_question_to_a_stalled_leader_goes_to_its_successor(nodes):
-    session = ClientSession(Mock(), KnownNodes(ADDRESSES, nodes), name="", window=1)
+    session = ClientSession(Mock(), KnownNodes(ADDRESSES, nodes), name="", window=1, new_stream=Mock())
     session.driver.leader = "a"
     nodes.stalled = {"a"}
     nodes.elect("b")

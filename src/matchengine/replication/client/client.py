@@ -17,7 +17,8 @@ from matchengine.replication.client.gathered_queries import GatheredQueries
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.query_calls import QueryCalls
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW
+from matchengine.replication.client.session_client import SessionClient
 from matchengine.replication.client.shared_calls import SharedCalls
 from matchengine.replication.client.single_commands import error_of, until_answered
 from matchengine.replication.client.watches import ClientWatches

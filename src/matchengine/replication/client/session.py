@@ -9,9 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from types import TracebackType
-from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar, cast
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar, cast
 from weakref import WeakValueDictionary
 
 import grpc
@@ -19,7 +18,6 @@ import grpc
 from matchengine.errors import (
     MatchEngineError,
     NoLeaderError,
-    NotSentError,
     RefusedError,
     SessionClosedError,
     SessionExpiredError,
@@ -28,14 +26,12 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError, NumberedCommand
 from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
-from matchengine.replication.client.grpc_stream import GrpcStream
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import cancellation_check, no_leader, parse_addresses
+from matchengine.replication.client.leader_finder import cancellation_check, no_leader
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 
@@ -143,7 +139,7 @@ class ClientSession(Generic[C, A]):
     """One session of a cluster; ``window`` commands, or batches of them, may be unanswered.
 
     ``watch``, if set, is called after every command written and every answer received.  ``new_stream`` opens a stream
-    to the node at an address; by default over gRPC.
+    to the node at an address.
     """
 
     def __init__(
@@ -153,7 +149,7 @@ class ClientSession(Generic[C, A]):
         *,
         name: str,
         window: int,
-        new_stream: NewStream | None = None,
+        new_stream: NewStream,
     ) -> None:
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
@@ -163,7 +159,7 @@ class ClientSession(Generic[C, A]):
         #: Why the last stream could not be opened, if that takes time.
         self.stream_failure = ""
         self.wire = wire
-        self._new_stream = new_stream or GrpcStream
+        self._new_stream = new_stream
         self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
             nodes.given, self._calls, self, nodes.members, wire.command_bytes
@@ -558,126 +554,3 @@ def _allows_renewal(ending: MatchEngineError) -> bool:
     if isinstance(ending, SessionClosedError):
         return not ending.is_by_operator
     return isinstance(ending, SessionExpiredError | SessionRefusedError | UnknownOutcomeError)
-
-
-class SessionClient(Generic[C, A]):
-    """The base class of clients that have a session.
-
-    Use it with ``async with``, or call :meth:`open` and :meth:`close`.  ``addresses`` is ``"host:port,…"`` or a
-    sequence; one reachable node is enough.  ``window`` limits the commands in flight.  ``timeout_s`` limits how long a
-    call waits for a response, or for its next slice.  ``tls`` is the directory of a certificate
-    (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.
-    """
-
-    def __init__(
-        self,
-        wire: Wire[C, A],
-        addresses: str | Sequence[str],
-        *,
-        name: str = "",
-        timeout_s: float = TIMEOUT_S,
-        window: int = WINDOW,
-        tls: TlsPath = "",
-        new_stream: NewStream | None = None,
-        cluster: ClusterIdentity | None = None,
-    ) -> None:
-        self.addresses = parse_addresses(addresses)
-        self.timeout_s = timeout_s
-        self.channels = Channels(tls, cluster=cluster)
-        self.nodes = KnownNodes(self.addresses, self.channels)
-        self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
-
-    async def open(self) -> None:
-        """Find the leader and open the session.
-
-        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
-        """
-        await self.session.open(self.timeout_s)
-
-    async def close(self) -> None:
-        """Close the session and the connections.  Commands in flight fail with StoppedError."""
-        try:
-            await self.session.close()
-        finally:
-            await self.nodes.close()
-
-    async def __aenter__(self) -> Self:
-        try:
-            await self.open()
-        except BaseException:
-            await self.close()
-            raise
-        return self
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        await self.close()
-
-    def check(self, command: C) -> None:
-        """Raise an error if the command cannot be sent.  Called before the command gets a sequence number."""
-
-    async def submit(self, command: C) -> asyncio.Future[A]:
-        """Wait for room in the window, queue one command, and return a future for its response."""
-        self.check(command)
-        return await self._submit(command, None, keeps=True)
-
-    async def _submit(
-        self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
-    ) -> asyncio.Future[A]:
-        """Raises TimeoutError only if the command has not been queued."""
-        async with asyncio.timeout(timeout_s):
-            return await self.session.submit(command, heard, keeps=keeps)
-
-    async def apply(self, command: C) -> A:
-        """Send one command and return its response.
-
-        Raises UnknownOutcomeError if no part of the response arrives for ``timeout_s``.  The session keeps retrying, so
-        the command may still take effect once.
-        """
-        self.check(command)
-        clock = asyncio.get_running_loop().time
-        future: asyncio.Future[A] | None = None
-        try:
-            async with asyncio.timeout(self.timeout_s) as limit:
-
-                def heard(_response: object) -> None:
-                    limit.reschedule(clock() + self.timeout_s)
-
-                future = await self.session.submit(command, heard)
-                return await future
-        except TimeoutError:
-            raise self._no_answer(is_sent=future is not None) from None
-
-    async def slices(self, command: C) -> AsyncIterator[A]:
-        """Send one command and yield its response in slices as they arrive; a small response is a single slice.
-
-        Raises UnknownOutcomeError like :meth:`apply`.
-        """
-        self.check(command)
-        queue: asyncio.Queue[Any] = asyncio.Queue()
-        future: asyncio.Future[A] | None = None
-        deadline_s = asyncio.get_running_loop().time() + self.timeout_s
-        try:
-            future = await self._submit(command, queue.put_nowait, keeps=False, timeout_s=self.timeout_s)
-            future.add_done_callback(lambda _: queue.put_nowait(None))
-            async with asyncio.timeout_at(deadline_s):
-                response = await queue.get()
-            while response is not None:
-                yield self.session.wire.answer(response)
-                async with asyncio.timeout(self.timeout_s):
-                    response = await queue.get()
-            future.result()
-        except TimeoutError:
-            raise self._no_answer(is_sent=future is not None) from None
-        finally:
-            if future is not None:
-                future.cancel()
-
-    def _no_answer(self, *, is_sent: bool, hint: str = "the command may still take effect") -> UnknownOutcomeError:
-        """The error for a timeout; ``hint`` says what may become of a command that was sent."""
-        outcome = hint if is_sent else "the command was not sent, and has no effect"
-        text = f"no answer within {self.timeout_s:g} s; {outcome}"
-        if expired := self.channels.expired():
-            text += f"; {expired}"
-        return UnknownOutcomeError(text) if is_sent else NotSentError(text)

@@ -25,6 +25,7 @@ from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.gathering import Gathering
+from matchengine.replication.client.grpc_stream import GrpcStream
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, Prepared
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES, Levels
 from matchengine.v1 import exchange_pb2 as pb
@@ -116,7 +117,7 @@ class ExchangeClient(FuturesClient):
         if recv_window_s is not None:
             check_recv_window(recv_window_s, order_entry=order_entry)
         wire = OrderWire(brief=brief, full=full)
-        new_stream = OrderEntryStream if order_entry else None
+        new_stream = OrderEntryStream if order_entry else GrpcStream
         super().__init__(
             wire,
             addresses,

@@ -30,7 +30,8 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.gathering import Gathering
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.session import TIMEOUT_S, WINDOW
+from matchengine.replication.client.session_client import SessionClient
 from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER
