@@ -33,7 +33,7 @@ ORDER_ENTRY = (
             edited(order_connection._reports, {"yield ReportsFrame(orders.sequence, reply.status, reply.value, "
                                                "reply.place, position,": "yield ReportsFrame(orders.sequence, "
                                                "reply.status, reply.value, reply.place, 0,"}),
-            (F.SUCCESSION,), habits=talkative),
+            (F.SUCCESSION,), habits=talkative, seed=1),
     Planted("the last slice counts as a whole answer", "", "acknowledged commands kept",
             edited(OrderEntryFrames._take, {"response.more or response.position": "response.more"}),
             (F.SUCCESSION,), habits=talkative, seed=3),

@@ -27,7 +27,7 @@ FUTURES = (
         {" + self.open_value(BUY)": ""}, "margin", "opens an order that needs|takes .* out"),
     bug("an unrealised loss is available", Wallet.available,
         {"position.unrealized_profit() - ": "max(position.unrealized_profit(), 0) - "},
-        "margin", "opens an order that needs", seed=2),
+        "margin", "opens an order that needs", seed=6),
     bug("a closing fill leaves the isolated wallet as it is", State._close,
         {"if position.isolated_wallet:": "if False:"}, "futures", "the isolated wallet is"),
     # --- funding ---

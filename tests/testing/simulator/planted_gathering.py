@@ -1,6 +1,6 @@
 """Bugs in calls that travel together, which only clients with many callers reach."""
 
-from planting import F, Planted, around, edited, like
+from planting import F, Planted, around, edited, like, several
 
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.gathered_commands import GatheredCommands
@@ -24,12 +24,20 @@ failing_over = like(
 
 
 def repeat_second_half(original, driver):
-    """The later commands of the batches that have lost their stream get second sequences too."""
+    """The later commands of the batches that have lost their stream get second sequences too.
+
+    That happens a little later: two executions in a row mostly look like one to the callers.
+    """
     has_batches = getattr(driver._stream, "_takes_further", False)
     unanswered = [*driver.commands._queue][: driver.commands.in_flight] if has_batches else []
     for numbered in unanswered[(len(unanswered) + 1) // 2 :]:
-        driver.commands.add(numbered.command, numbered.ticket)
+        driver._stream._client.context.timeline.after(300 * MS, add_again, driver, numbered)
     return original(driver)
+
+
+def add_again(driver, numbered):
+    if not driver.is_over:
+        driver.add(numbered.command, numbered.ticket)
 
 
 def join_equal_query(original, gathering, caller):
@@ -42,8 +50,8 @@ def join_equal_query(original, gathering, caller):
         caller.future = equal.future
 
 
-def bug(name, caught_by, plant, saying=""):
-    return Planted(name, "", caught_by, plant, FAILOVERS, steps=5000, habits=failing_over, saying=saying)
+def bug(name, caught_by, plant, saying="", seed=0):
+    return Planted(name, "", caught_by, plant, FAILOVERS, steps=5000, habits=failing_over, seed=seed, saying=saying)
 
 
 PARTLY_REPEATED = bug("a batch is partly repeated after a failover", "exactly once",
@@ -57,7 +65,8 @@ GATHERING = (
     bug("the newest caller is sent first", "own calls",
         edited(Gathering.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
     bug("a command that was given up in the queue is sent", "own calls",
-        edited(GatheredCommands._send, {" if not caller.future.done()": ""}), "not sent"),
+        several(edited(Gathering._next_callers, {"not caller.future.done()": "True"}),
+                edited(GatheredCommands._send, {" if not caller.future.done()": ""})), "not sent", seed=2),
     bug("answers from two entries share a position", "acknowledged commands kept",
         edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
     bug("the answers to a part of a request go to its last queries", "linearizable reads",

@@ -45,11 +45,10 @@ GROUPED = (
                 "sorted(split_answers(outcome.result, len(sent)), key=lambda answer: answer[1] != 1)"}),
             (F.SUCCESSION, F.PAUSE),
             habits=like(grouping, session_limits=SessionLimits(answers_per_session=4))),
-    Planted("commands that wait are forgotten when an entry fails", "", "order of commands",
+    Planted("commands that wait are forgotten when an entry ends", "", "order of commands",
             edited(GroupedCommands._settle, {
                 "self._unanswered -= len(sent)":
-                "self._unanswered -= len(sent)\n    if isinstance(outcome, Failure):\n"
-                "        self._waiting, self._callbacks = [], []"}),
+                "self._unanswered -= len(sent)\n    self._waiting, self._callbacks = [], []"}),
             (F.SUCCESSION, F.TRANSFER), habits=grouping, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),

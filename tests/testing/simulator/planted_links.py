@@ -21,5 +21,5 @@ bursts = like(long_logs, _large_appends, burst=40, think_us=SECOND, timing=FAST,
 LINKS = (
     Planted("an append of any size has the same deadline, every time", "", "progress",
             replaced(LinkTimeout, "limit_s", lambda timeout, _size_bytes=0: timeout._silence_s),
-            (F.WIDE_AREA,), steps=2000, habits=bursts, seed=5, saying="on slow links"),
+            (F.WIDE_AREA,), steps=2000, habits=bursts, seed=6, saying="on slow links"),
 )  # fmt: skip

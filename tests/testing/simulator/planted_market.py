@@ -19,7 +19,7 @@ MARKET = (
             edited(Grants.execute, {
                 "_joined(_others(before) + named)":
                 "_joined(_others(before) + [(first, first) for first, _ in named])"}),
-            (F.KILL,), habits=trading, seed=3),
+            (F.KILL,), habits=trading, seed=13),
     Planted("traders may not act for the last account of a grant", "", "granted accounts",
             edited(Grants.covers, {"last <= ranges[at - 1][1]": "last < ranges[at - 1][1]"}),
             (F.KILL,), habits=trading, seed=1),

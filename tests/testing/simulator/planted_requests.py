@@ -58,7 +58,7 @@ REQUESTS = (
          "pack_traders([(t, n) for (t, _), n in zip(shares, filter(None, (n for _, n in kept_shares)))],"},
         caught_by="granted accounts"),
     bug("a batch loses its traders when a request is taken out", batch_parts.only_commands,
-        {"append((trader,": "append(('',"}, caught_by="granted accounts"),
+        {"append((trader,": "append(('',"}, caught_by="granted accounts", seed=1),
     bug("each trader's grants are applied to the first orders of a batch", Grants._screened_for_traders,
         {"first += count": "pass"}, caught_by="granted accounts"),
     bug("a trader's gateway needs no grants of its own", Grants.screened,

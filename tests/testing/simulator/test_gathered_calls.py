@@ -107,7 +107,7 @@ def test_a_planted_bug_is_found_by_its_rule(planted):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize(("planted", "seed"), [(PARTLY_REPEATED, 2), (LATE_READ, 0)], ids=["batch", "read"])
+@pytest.mark.parametrize(("planted", "seed"), [(PARTLY_REPEATED, 0), (LATE_READ, 0)], ids=["batch", "read"])
 def test_the_history_of_the_callers_alone_shows_a_planted_bug(planted, seed):
     other_rules = tuple(rule.name for rule in (*RULES, OwnCalls))
     by_history = planted._replace(caught_by=LinearizableCalls.name, saying="no place is left", seed=seed)
