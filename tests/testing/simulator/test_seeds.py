@@ -24,7 +24,7 @@ PYTHONS = ROOT / "build/pythons"
 PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(Plan(5, 6000), traced=True).trace)"
 
 
-@pytest.mark.parametrize(("nodes", "seed"), [(3, 0), *ci([(5, 0)])])
+@pytest.mark.parametrize(("nodes", "seed"), [(3, 1), *ci([(3, 0), (5, 0)])])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
     """A few runs that are the same every time; ``make nightly`` has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)
