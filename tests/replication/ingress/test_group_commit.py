@@ -120,6 +120,18 @@ def test_calls_that_wait_share_a_round():
     assert len(calls.node.log) == 8
 
 
+def test_neither_the_timer_nor_an_outcome_parts_calls_that_are_at_the_node_already():
+    calls = Calls()
+    for command in (b"first", b"a", b"b"):
+        calls.hand_over(command)
+    calls.node.scheduler.advance(1)
+    calls.node.commit(1)
+    calls.hand_over(b"c")
+    assert len(calls.node.log) == 1
+    calls.waits.pop()(False)
+    assert len(calls.node.log) == 4
+
+
 def test_an_endless_backlog_delays_a_group_by_a_bounded_number_of_calls():
     calls = Calls()
     calls.behind_a_round()

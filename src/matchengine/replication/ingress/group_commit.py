@@ -50,6 +50,7 @@ class GroupCommit:
         self._last_sent_s = 0.0
         #: Ends the wait for the group in flight.
         self._timer: Timer | None = None
+        self._is_overdue = False
 
     def request(self) -> None:
         """A command has begun to wait."""
@@ -66,7 +67,11 @@ class GroupCommit:
     def _limit_wait(self) -> None:
         if self._timer is None:
             left_s = self._last_sent_s + MAX_WAIT_S - self._scheduler.now_s()
-            self._timer = self._scheduler.later(max(left_s, 0), self._send)
+            self._timer = self._scheduler.later(max(left_s, 0), self._stop_waiting)
+
+    def _stop_waiting(self) -> None:
+        self._is_overdue = True
+        self._send_if_due()
 
     def _end_turn(self) -> None:
         self._is_deferred = False
@@ -77,11 +82,12 @@ class GroupCommit:
         self._send_if_due(may_wait=has_call_come)
 
     def _send_if_due(self, *, may_wait: bool = True) -> None:
-        if self.in_flight:
+        waits_for_group = self.in_flight and not self._is_overdue
+        if waits_for_group or self._is_deferred:
             return
         if not may_wait or self._backlog is None or not self._is_growing(self._backlog):
             self._send()
-        elif not self._is_deferred:
+        else:
             self._is_deferred = True
             self._waiting_before_call = self._waiting
             self._backlog.await_next_call(self._end_wait)
@@ -98,6 +104,7 @@ class GroupCommit:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+            self._is_overdue = False
         self._waiting = 0
         self._waiting_before_call = 0
 
