@@ -102,7 +102,7 @@ WITHOUT_KEYS = {
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}", "/page/stream"),
     "/page/fstream/stream",
     *(f"/{each}/{rest}" for each in ("public", "market", "fstream") for rest in ("ws", "ws/{names:path}", "stream")),
-    *(f"/sapi/v1/{path}" for path in ("margin/allPairs", "margin/isolated/allPairs")),
+    *(f"/sapi/v1/{path}" for path in ("margin/allAssets", "margin/allPairs", "margin/isolated/allPairs")),
 }
 #: They take a listen key, which only the owner of a granted account gets.
 WITH_LISTEN_KEYS = ("/private/ws", "/private/ws/{names:path}", "/private/stream", "/page/private/stream")

@@ -63,7 +63,7 @@ _BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
 MAX_SOCKETS: Final = 2400
 #: Of margin trading, and of markets that are to be delisted.
-_LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
+_LISTS: Final = ("margin/allAssets", "margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
 #: ccxt takes an address for that of a spot market only if "/stream" is in it.
 _CCXT_SPOT_STREAMS: Final = "/stream/ws"
 _PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", _CCXT_SPOT_STREAMS, _CCXT_SPOT_STREAMS + "/{names:path}")
