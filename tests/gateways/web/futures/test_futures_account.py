@@ -115,7 +115,11 @@ def test_the_income_of_a_liquidated_position_adds_up_to_the_wallet(venue, bot):
     assert [bot("GET income", symbol=None, incomeType=kind) for kind in kinds] == [[row] for row in rows]
     assert bot("GET income", symbol=None, startTime=1, limit=2, page=2) == rows[2:4]
     assert bot("GET income", symbol=None, limit=2, page=2) == rows[1:3]
-    assert picked(bot("GET fundingRate")[-1], "fundingRate fundingTime") == [0.0001, rows[2]["time"]]
+    assert picked(bot("GET fundingRate")[-1], "fundingRate fundingTime rateType") == [
+        0.0001,
+        rows[2]["time"],
+        "Regular",
+    ]
 
 
 def test_the_terms_of_a_contract(bot):

@@ -22,7 +22,7 @@ REQUESTS = [
     ("POST order", BID | {"timeInForce": "GTD", "goodTillDate": 4 * 10**12}, "selfTradePreventionMode"),
     ("POST order", {"side": "BUY", "type": "MARKET", "quantity": "0.01"}, ""),
     ("POST order/test", BID, ""),
-    ("PUT order", BID | {"origClientOrderId": "open"}, "orderId"),
+    ("PUT order", BID | {"origClientOrderId": "open"}, "orderId modifyId reduceOnly"),
     ("DELETE order", {"orderId": 1}, "origClientOrderId"),
     ("POST batchOrders", {"batchOrders": json.dumps([BID])}, ""),
     ("PUT batchOrders", {"batchOrders": json.dumps([BID])}, ""),

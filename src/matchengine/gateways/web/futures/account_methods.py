@@ -36,6 +36,7 @@ _OF_BALANCE: Final = (
     "crossUnPnl",
     "availableBalance",
     "maxWithdrawAmount",
+    "marginAvailable",
     "updateTime",
 )
 
@@ -58,12 +59,13 @@ def _asset(wallet: WalletResponse) -> dict[str, Any]:
         "crossUnPnl": fixed(wallet.cross_unrealized_profit),
         "availableBalance": fixed(wallet.available),
         "maxWithdrawAmount": fixed(wallet.withdrawable),
+        "marginAvailable": True,
         "updateTime": milliseconds(wallet.update_time),
     }
 
 
-def _totals(wallet: WalletResponse, **of_asset: Any) -> dict[str, Any]:
-    asset = _asset(wallet) | of_asset
+def _totals(wallet: WalletResponse) -> dict[str, Any]:
+    asset = _asset(wallet)
     return {name: asset[field] for name, field in _TOTALS.items()} | {"assets": [asset] if wallet.asset else []}
 
 
@@ -153,7 +155,7 @@ async def account_v2(futures: Futures, call: Call) -> dict[str, Any]:
         }
         for position, settings in _all_positions(wallet)
     ]
-    return {**rights, "feeBurn": False, **_totals(wallet, marginAvailable=True), "positions": positions}
+    return {**rights, "feeBurn": False, **_totals(wallet), "positions": positions}
 
 
 async def account_v3(futures: Futures, call: Call) -> dict[str, Any]:
@@ -171,7 +173,7 @@ async def balances(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The wallet, as a list of its assets."""
     wallet = await _wallet(futures, call)
     asset = _asset(wallet)
-    row = {"accountAlias": str(call.account), "balance": asset["walletBalance"], "marginAvailable": True}
+    row = {"accountAlias": str(call.account), "balance": asset["walletBalance"]}
     return [row | {name: asset[name] for name in _OF_BALANCE}] if wallet.asset else []
 
 
@@ -281,6 +283,8 @@ async def commission(futures: Futures, call: Call) -> dict[str, str]:
         "symbol": name,
         "makerCommissionRate": plain(Decimal(contract.terms.maker_fee).scaleb(-6)),
         "takerCommissionRate": plain(Decimal(contract.terms.taker_fee).scaleb(-6)),
+        # The venue takes no RPI orders.
+        "rpiCommissionRate": "0",
     }
 
 

@@ -154,6 +154,7 @@ async def fundings(futures: Futures, call: Call) -> list[dict[str, Any]]:
                 "fundingTime": milliseconds(each.time),
                 "fundingRate": fixed(each.funding_rate),
                 "markPrice": fixed(each.mark_price),
+                "rateType": "Regular",
             }
             for each in known
             if each.time >= (since or 0) and (until is None or each.time < until)
@@ -262,4 +263,5 @@ async def last_price(futures: Futures, call: Call) -> Any:
 async def best_prices(futures: Futures, call: Call) -> Any:
     """The best prices of the books."""
     now_ms = futures.server.clock.now_ms()
-    return await _tickers(market_methods.best_prices(futures, call), lambda row: row | {"time": now_ms})
+    found = market_methods.best_prices(futures, call, with_update_id=True)
+    return await _tickers(found, lambda row: row | {"time": now_ms})

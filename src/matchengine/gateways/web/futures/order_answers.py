@@ -32,6 +32,11 @@ EXPIRIES: Final = {
 #: A conditional order that expires for another reason has triggered, and its order was rejected.
 _UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
 _NO_TERMS: Final = pb.FuturesReport()
+#: Binance shows a take-profit and a stop-loss with each conditional order, although its API cannot attach them.
+_NO_ATTACHED_ORDERS: Final = {
+    **dict.fromkeys(("tpTriggerPrice", "tpPrice", "slTriggerPrice", "slPrice"), "0"),
+    "tpOrderType": "",
+}
 
 
 def terms_of(report: ReportRow) -> pb.FuturesReport:
@@ -133,11 +138,17 @@ def queried(order: ReportRow) -> dict[str, Any]:
     return body
 
 
+def past(order: ReportRow) -> dict[str, Any]:
+    """A row of ``allOrders`` or ``forceOrders``.  Binance fills in ``cumBase`` only for coin-margined contracts."""
+    return queried(order) | {"pair": futures_name(order.symbol), "cumBase": "0"}
+
+
 def own_trade(fill: ReportRow) -> dict[str, Any]:
     """A row of ``userTrades``."""
     terms = terms_of(fill)
     return {
         "symbol": futures_name(fill.symbol),
+        "pair": futures_name(fill.symbol),
         "id": fill.trade_id,
         "orderId": fill.order_id,
         "side": SIDE_NAMES[fill.side],
@@ -145,6 +156,7 @@ def own_trade(fill: ReportRow) -> dict[str, Any]:
         "qty": fill.last_qty,
         "realizedPnl": fixed(terms.amount),
         "quoteQty": plain(amount(fill.last_px, fill.last_qty)),
+        "baseQty": "0",
         "commission": fixed(fill.fee),
         "commissionAsset": terms.asset,
         "marginAsset": terms.asset,
@@ -269,6 +281,7 @@ def conditional(order: ReportRow, actual: ReportRow | None = None) -> dict[str, 
         "triggerPrice": order.stop_price or "0",
         "price": order.price or "0",
         "icebergQuantity": None,
+        **_NO_ATTACHED_ORDERS,
         "selfTradePreventionMode": SELF_TRADE_NAMES[order.self_trade],
         "workingType": _working_type(terms),
         "priceMatch": "NONE",

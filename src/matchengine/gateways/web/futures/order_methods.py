@@ -104,10 +104,15 @@ def _command_for(call: Call, target: Target, scope: pb.OrderScope, **action: Any
 
 
 async def amend(futures: Futures, call: Call, step: str = "amend") -> dict[str, Any]:
-    """Give a limit order another price or total quantity.  It loses its place in the queue.
+    """Give a limit order another price or total quantity.  It loses its place in the queue."""
+    parameters = call.parameters
+    echoed = {"modifyId": parameters.number("modifyId", 0)} if parameters.has("modifyId") else {}
+    order = await _amend_or_cancel(futures, call, step)
+    return order | {"pair": order["symbol"]} | echoed
 
-    As at Binance, the order is cancelled if it is post-only and would trade, or if nothing of it would be left.
-    """
+
+async def _amend_or_cancel(futures: Futures, call: Call, step: str) -> dict[str, Any]:
+    """As at Binance, the order is cancelled if it is post-only and would trade, or if nothing of it would be left."""
     parameters = call.parameters
     target = requests.order_target(parameters)
     requests.refuse_price_match(parameters)

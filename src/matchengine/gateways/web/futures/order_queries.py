@@ -13,6 +13,7 @@ from matchengine.gateways.web.futures.order_answers import is_conditional, terms
 from matchengine.gateways.web.futures.order_requests import conditional_target, order_target
 from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER
+from matchengine.gateways.web.server.binance_ids import exchange_order_id
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.paging import first_id, in_time, not_known, period, skips_expired
 from matchengine.venue.client.complete_reports import state_of
@@ -73,14 +74,18 @@ async def open_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
 
 
 async def all_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
-    """The orders of the account, from an id or a time on, or the latest.  Liquidations are among them."""
+    """The orders and liquidations in one contract or in all, from an id or a time on, or the latest."""
     first = first_id(call.parameters, "orderId")
-    symbol = await chosen_symbol(futures, call, is_required=True)
+    symbol = await chosen_symbol(futures, call)
+    if not symbol:
+        # The id may be that of an order in the contract with large ids.
+        first = exchange_order_id(first)
     query = partial(futures.server.reader_of(call).past_orders, symbol=symbol, first_order_id=first)
-    orders = await read_history(
-        futures, call, query, lambda order: [order] if _is_of_book(order) else [], first=first, is_bounded=True
-    )
-    return [*map(answers.queried, orders)]
+
+    def rows_of(order: ReportRow) -> list[ReportRow]:
+        return [order] if _is_of_book(order) and order.symbol.endswith(PERPETUAL) else []
+
+    return [*map(answers.past, await read_history(futures, call, query, rows_of, first=first, is_bounded=True))]
 
 
 async def liquidations(futures: Futures, call: Call) -> list[dict[str, Any]]:
@@ -90,7 +95,7 @@ async def liquidations(futures: Futures, call: Call) -> list[dict[str, Any]]:
     query = partial(futures.server.reader_of(call).past_orders, symbol=await chosen_symbol(futures, call))
 
     def rows_of(order: ReportRow) -> list[dict[str, Any]]:
-        return [answers.queried(order)] if wants_any and terms_of(order).liquidation else []
+        return [answers.past(order)] if wants_any and terms_of(order).liquidation else []
 
     return await read_history(futures, call, query, rows_of, limit=parameters.limit(50, 100))
 

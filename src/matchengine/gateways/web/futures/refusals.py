@@ -11,6 +11,8 @@ from typing import Final
 
 from matchengine.gateways.web.futures import errors
 from matchengine.gateways.web.futures.futures import Futures
+from matchengine.gateways.web.futures.order_answers import terms_of
+from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.limits import excess_orders
@@ -114,4 +116,25 @@ async def of_amendment(futures: Futures, call: Call, order: ReportRow, terms: pb
     has_same_price = Decimal(order.price or 0) == Decimal(terms.price)
     if has_same_price and Decimal(order.order_qty) == Decimal(terms.quantity):
         return ApiError(-5027, "No need to modify the order.")
-    return await of_order(futures, call, terms)
+    return await _of_reduce_only(futures, call, order, terms) or await of_order(futures, call, terms)
+
+
+async def _of_reduce_only(futures: Futures, call: Call, order: ReportRow, terms: pb.NewOrder) -> ApiError | None:
+    """The exchange exempts every reduce-only order from the minimum notional; Binance only if the amendment asks."""
+    is_reduce_only = terms_of(order).reduce_only
+    if call.parameters.flag("reduceOnly"):
+        return None if is_reduce_only else ApiError(-5047, "The original order is not a reduce-only order.")
+    quantity = Decimal(terms.quantity)
+    leaves_something = quantity > Decimal(order.cum_qty)
+    # The page's form has no such field, and a person is not testing a bot.
+    if not is_reduce_only or not leaves_something or call.is_click:
+        return None
+    async with before_sending(call.deadline_s):
+        (contract,) = await futures.contracts(futures_name(order.symbol))
+    minimum = contract.terms.min_notional
+    # The exchange has another error for a price of 0.
+    if not 0 < EXACT.multiply(Decimal(terms.price), quantity) < Decimal(minimum):
+        return None
+    error = errors.rejection("AMOUNT_OUT_OF_LIMITS")
+    detail = f"order {order.order_id} is reduce-only, but its amendment has to repeat reduceOnly=true"
+    return ApiError(error.code, error.text % short(minimum), detail=detail)

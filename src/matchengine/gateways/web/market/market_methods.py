@@ -292,11 +292,12 @@ async def last_price(product: Product, call: Call) -> Any:
     return await _tickers(product, call, read)
 
 
-async def best_prices(product: Product, call: Call) -> Any:
+async def best_prices(product: Product, call: Call, *, with_update_id: bool = False) -> Any:
     """The best prices of the books."""
 
     async def read(symbol: str) -> dict[str, Any]:
         book = await product.market_data.depth(symbol)
-        return answers.best_prices(symbol, answers.pairs(book.bids), answers.pairs(book.asks))
+        row = answers.best_prices(symbol, answers.pairs(book.bids), answers.pairs(book.asks))
+        return row | {"lastUpdateId": book.sequence} if with_update_id else row
 
     return await _tickers(product, call, read)

@@ -31,7 +31,8 @@ _OF_FUTURES: Final = (
     *("premiumIndexKlines", "rpiDepth", "symbolAdlRisk", "tradingSchedule", "pmAccountInfo"),
     *(f"{history}/asyn{part}" for history in ("order", "trade", "income") for part in ("", "/id")),
 )
-ROUTES: Final = frozenset((*_OPERATIONS, *(f"GET /fapi/v1/{path}" for path in _OF_FUTURES), "POST /fapi/v1/feeBurn"))
+_SETTINGS_OF_FUTURES: Final = ("POST /fapi/v1/feeBurn", "POST /fapi/v1/stock/contract")
+ROUTES: Final = frozenset((*_OPERATIONS, *(f"GET /fapi/v1/{path}" for path in _OF_FUTURES), *_SETTINGS_OF_FUTURES))
 METHODS: Final = frozenset(_OPERATIONS.values())
 #: The paths of the wallet, of margin trading, of statistics and of other derivatives: too many routes to list.
 OTHER_PRODUCTS: Final = ("/sapi/", "/futures/data/", "/fapi/v1/convert/", "/dapi/", "/eapi/", "/papi/")
