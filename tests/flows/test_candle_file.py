@@ -181,6 +181,7 @@ def test_the_volume_is_optional(read, header):
         (rows(), rows() + "time,open,low,high,close,volume\n", "line 5: time 'time' is not a time"),
         (rows(), "", "has 0 candles"),
         (rows(), "01/02/2024,2,2,2,2,2\n01/03/2024,2,2,2,2,2\n", "the dates may have the day or the month first"),
+        (rows(), "3/1/2024 0:00,2,2,2,2,2\n3/1/2024 0:01,2,2,2,2,2\n", "or the month first; write them as 2024-01-31"),
         (rows(), "13/02/2024,2,2,2,2,2\n02/14/2024,2,2,2,2,2\n", "some dates have the day first, and others the month"),
     ],
 )

@@ -62,13 +62,13 @@ def parse_time(text: str) -> WrittenTime:
 
 
 def resolve_times(times: Sequence[WrittenTime]) -> list[int]:
-    """The one reading that fits a whole column; ValueError if there is none, or if two give different distances."""
+    """The one reading that fits a whole column; ValueError if there is none, or if there are two."""
     day_first = [time.day_first for time in times if time.day_first is not None]
     month_first = [time.month_first for time in times if time.month_first is not None]
     readings = [reading for reading in (day_first, month_first) if len(reading) == len(times)]
     if not readings:
         raise ValueError("some dates have the day first, and others the month; write them as 2024-01-31")
-    if len({first - last for first, last in zip(readings[0], readings[-1], strict=True)}) > 1:
+    if readings[0] != readings[-1]:
         raise ValueError("the dates may have the day or the month first; write them as 2024-01-31")
     return readings[0]
 
