@@ -3,6 +3,7 @@
 import csv
 import json
 import math
+import os
 import re
 import subprocess
 import sys
@@ -228,8 +229,77 @@ assert json.loads(stream.recv())["o"]["i"] == responses[0]["orderId"]
 
 def test_sqlite_and_files_follow_the_market_across_runs(bots_python):
     Path("settings").touch()
+    os.utime("settings", (1_750_000_000, 1_750_000_000))
     run = backtest(bots_python, BOTS / "every_date.py", options=(*FOR_AN_HOUR, "--every=20m"))
     assert re.findall("dates are right in run (.)", run.stderr) == ["0", "1", "2"]
+
+
+@pytest.mark.parametrize(("ending", "exit_code"), [("", 0), ("os.kill(os.getpid(), 9)", 1)])
+def test_the_markets_dates_never_reach_the_disk(ending, exit_code):
+    dates = {"older": 1_750_000_000, "newer": 1_750_000_001, "ahead": 4_000_000_000}
+    for name, date in {**dates, "ledger": 1_750_000_000}.items():
+        Path(name).touch()
+        os.utime(name, (date, date))
+    began_s = Path(CANDLES).stat().st_mtime
+    text = f"""
+import shutil
+open("ledger", "a").write("trade")
+open("stamp", "w").close()
+os.utime("stamp", (time.time(), time.time() - 60))
+open("older", "r+").close()
+os.rename("newer", "moved")
+time.sleep(600)
+os.rename("moved", "newer")
+shutil.copy2("ledger", "copy of ledger")
+shutil.copy2("older", "copy of older")
+time.sleep(600)
+seen = {{each.name: each.stat().st_mtime for each in os.scandir()}}
+assert all(os.path.getmtime(name) == date for name, date in seen.items())
+assert all(seen[name] == date for name, date in {dates}.items())
+assert [round(time.time() - seen[name]) for name in ("ledger", "copy of ledger", "stamp")] == [1200, 1200, 1260]
+print("all dates are", "right")
+{ending}
+"""
+    assert "all dates are right" in run_text(text, options=FOR_AN_HOUR, exit_code=exit_code).stderr
+    assert {name: Path(name).stat().st_mtime for name in dates} == dates
+    assert Path("copy of older").stat().st_mtime == dates["older"]
+    assert all(Path(name).stat().st_mtime >= began_s for name in ("ledger", "copy of ledger", "stamp"))
+
+
+def test_the_report_names_the_files_that_the_bot_has_read_and_changed():
+    Path("old").mkdir()
+    for name in ("settings", "state", "log", "removed", "old/backup"):
+        Path(name).write_text("1")
+    text = """
+import shutil, sqlite3, tempfile
+open("settings", "r+").read()
+open("state").read()
+open("log", "a").write("line")
+os.remove("removed")
+open("old/new", "w").close()
+shutil.rmtree("old")
+tempfile.NamedTemporaryFile().close()
+database = sqlite3.connect("file:database?mode=rwc", uri=True, isolation_level=None)
+database.execute("pragma journal_mode = wal")
+database.execute("create table if not exists runs (at)")
+database.execute("insert into runs values (1)")
+try:
+    time.sleep(86_400)
+finally:
+    open("next state", "w").write("2")
+    os.replace("next state", "state")
+    os._exit(0)
+"""
+    first = json.loads(run_text(text, options=FOR_AN_HOUR).stdout)
+    assert first["changed_files"] == ["database", "log", "old/backup", "removed", "state"]
+    assert first["read_files"] == ["settings", "state"]
+    assert [(each["kind"], each["count"]) for each in first["doubts"]] == [("state", 1)]
+    assert "removed, state; the next run begins from them" in Path("backtest/report.html").read_text("utf-8")
+
+    Path("old").mkdir()
+    Path("removed").touch()
+    [doubt] = json.loads(run_text(text, options=FOR_AN_HOUR).stdout)["doubts"]
+    assert doubt["text"].endswith("2 files from before the run: database, state.")
 
 
 def test_python_binances_manager_of_threads_gets_every_candle():

@@ -20,6 +20,7 @@ import msgspec
 
 from matchengine.backtest.demands import Demands, Subject, is_inside_candle, usual_length_ms
 from matchengine.backtest.exits import find_races
+from matchengine.backtest.inside.file_uses import BotFiles
 from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.price_history import PriceHistory
 from matchengine.backtest.results import Results, count_liquidations
@@ -101,6 +102,13 @@ def find_doubts(results: Results, circumstances: Circumstances) -> list[Doubt]:
     profit = results.equity[-1].value - funds
     negligible = min(_SHARE_OF_RESULT * abs(profit), _SHARE_OF_FUNDS * funds)
     return [each for each in found if each.amount is None or each.amount > negligible]
+
+
+def doubts_about_files(files: BotFiles) -> Iterator[Doubt]:
+    """The doubt about state that the bot has taken over from before the run."""
+    if state := sorted({*files.read} & {*files.changed}):
+        text = f"The bot read and changed {_counted(len(state), 'file')} from before the run: {_listed(state)}."
+        yield Doubt("state", len(state), text, "To repeat a run, restore or remove the bot's state first.")
 
 
 class _Run:

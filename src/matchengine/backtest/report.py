@@ -31,6 +31,7 @@ _FILL_RULES: Final = {
 _TEXT_WIDTH: Final = 100
 _MAX_DEATHS: Final = 5
 _MAX_FILES: Final = 3
+_MAX_BOTS_FILES: Final = 10
 #: The terminal shows this many of the last closed trades.
 _MAX_TRADES: Final = 10
 
@@ -158,10 +159,19 @@ def figures(results: Results) -> dict[str, str]:
     if results.message_count:
         services = ", ".join(dict.fromkeys(each.service for each in results.messages))
         rows["Messages"] = f"{results.message_count:,} for {services}, which were not sent; the page lists them"
+    if results.files.read:
+        rows["Files read"] = _bots_files(results.files.read)
+    if results.files.changed:
+        rows["Files changed"] = f"{_bots_files(results.files.changed)}; the next run begins from them"
     if results.unvalued:
         amounts = ", ".join(f"{short(amount)} {asset}" for asset, amount in results.unvalued.items())
         rows["Not counted"] = f"{amounts}, for which no market has a price in {results.currency}"
     return rows
+
+
+def _bots_files(paths: Sequence[str]) -> str:
+    more = len(paths) - _MAX_BOTS_FILES
+    return ", ".join(paths[:_MAX_BOTS_FILES]) + (f" and {more:,} more, which --json lists" if more > 0 else "")
 
 
 def _about_connections(connections: Connections) -> dict[str, str]:

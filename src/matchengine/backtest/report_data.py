@@ -62,6 +62,8 @@ def as_json(report: Report) -> dict[str, Any]:
         "blocked": [*results.connections.blocked],
         "other_connections": [*results.connections.passed] if results.connections.is_fenced else None,
         "allowed_hosts": [*results.connections.allowed_hosts],
+        "changed_files": [*results.files.changed],
+        "read_files": [*results.files.read],
         "dead_threads": [
             {
                 "name": each.thread,

@@ -19,6 +19,7 @@ from matchengine.backtest.account_history import Change, Close, read_account, re
 from matchengine.backtest.confinement import Connections
 from matchengine.backtest.exits import Exit, read_exits
 from matchengine.backtest.figures import Figures, Part, Point, by_market, by_month, figures_of
+from matchengine.backtest.inside.file_uses import BotFiles
 from matchengine.backtest.inside.link import Death
 from matchengine.backtest.messages import Message
 from matchengine.backtest.price_history import PriceHistory, traded_candles
@@ -109,6 +110,8 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     message_count: int
     #: Is added last, because it depends on the doubts about these results.
     advice: list[str] = []
+    #: Are added when the bot has ended.
+    files: BotFiles = BotFiles()
 
 
 def collect(

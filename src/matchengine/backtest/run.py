@@ -22,8 +22,9 @@ from msgspec.structs import replace
 from matchengine.backtest import advice, inside
 from matchengine.backtest.confinement import Confinement
 from matchengine.backtest.demands import Demands
-from matchengine.backtest.doubts import Circumstances, Doubt, find_doubts
+from matchengine.backtest.doubts import Circumstances, Doubt, doubts_about_files, find_doubts
 from matchengine.backtest.inputs import inputs_of
+from matchengine.backtest.inside.file_uses import BotFiles, read_uses
 from matchengine.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.messages import Messages
@@ -105,7 +106,9 @@ def run_backtest(
         if ending is _BOT_HAS_ENDED:
             remarks.append(_FOR_CRON)
         inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
-        return Report(replace(results, advice=remarks), doubts, inputs), ending
+        files = run.stop()
+        doubts += doubts_about_files(files)
+        return Report(replace(results, advice=remarks, files=files), doubts, inputs), ending
 
 
 class _Run:
@@ -134,6 +137,8 @@ class _Run:
         self._refusal_file = directory / "refusal.txt"
         self._deaths_file = directory / "deaths.txt"
         self._deaths_file.touch()
+        self._uses_file = directory / "uses.txt"
+        self._uses_file.touch()
         self._clock_settings = ClockSettings(
             link_port=listener.getsockname()[1],
             venue_port=urlsplit(venue.url).port or 0,
@@ -146,6 +151,7 @@ class _Run:
             deaths_file=str(self._deaths_file),
             starts_file=str(directory / "starts"),
             time_file=str(directory / "time"),
+            uses_file=str(self._uses_file),
         )
         bot = prepare_bot(
             directory,
@@ -164,6 +170,12 @@ class _Run:
 
     def interrupt(self) -> None:
         self._is_interrupted = True
+
+    def stop(self) -> BotFiles:
+        """End the bot, and return its files.  Many bots save their state only as they end."""
+        self._player.close()
+        self._running.close()
+        return read_uses(self._uses_file)
 
     # --- playing ---------------------------------------------------------------------------
 

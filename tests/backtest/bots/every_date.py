@@ -23,13 +23,14 @@ database.execute("create index if not exists days on runs (date(at))")
 run = value_of("count(*) from runs")
 
 assert os.scandir in os.supports_fd
-assert ages_of("settings") == {run * PERIOD_S}
+assert os.path.getmtime("settings") == 1_750_000_000
 if run:
     for name in ("log", "replaced", "touched", "database"):
         assert ages_of(name) == {PERIOD_S - 100}, name
     assert ages_of("last") == {PERIOD_S - 200}
     assert ages_of(f"directory{run - 1}") == {PERIOD_S}
     assert os.path.getmtime("dated") == 5
+    assert [round(time.time() - each.stat().st_mtime) for each in os.scandir() if each.name == "last"] == [1000]
 
 with open("log", "a") as log:
     time.sleep(100)

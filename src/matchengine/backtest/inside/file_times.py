@@ -1,8 +1,7 @@
-"""Gives files the market's dates, by which a bot may decide whether its cache or its cooldown has expired.
+"""Shows the bot the market's dates for the files that it writes, by which it may decide whether a cache has expired.
 
-Rules of this file.  A file that the bot writes gets the market's time on the disk before that time moves, so later runs
-find it there.  Any other date after the market's time is replaced when the bot reads it: by the start of the run in
-which the file has changed, or within this run by the time of the bot's first look.
+Rules of this file.  A file from before the backtest shows its real date.  The market's dates never reach the bot's
+files on the disk: they are recorded in the backtest's own directory, where later starts of the bot find them.
 """
 
 from __future__ import annotations
@@ -10,14 +9,20 @@ from __future__ import annotations
 import atexit
 import math
 import os
+import struct
 from bisect import bisect_right
+from collections.abc import Callable
+from contextlib import suppress
 from importlib import import_module
 from os import stat as real_stat
+from os import utime as real_utime
 from pathlib import Path
 from stat import S_ISREG
 from typing import Any, Final
+from urllib.parse import unquote, urlsplit
 
 from .clock import MarketClock
+from .file_uses import FileUses, is_older
 from .link import START, ClockSettings, Link
 from .private_names import renew_stat_of_pathlib
 from .wrapping import Original, wrap
@@ -26,35 +31,46 @@ from .wrapping import Original, wrap
 _PLACES: Final = {"st_mtime": 8, "st_ctime": 9}
 #: A log or a database stays open, so the files that were written last are checked at each move of the clock.
 _MAX_WATCHED: Final = 32
+#: A file's date on the disk, and the one that the bot sees instead, in nanoseconds.
+_RECORD: Final = struct.Struct("qq")
 
 
 class FileTimes:
-    """It learns from audit events which files the bot may write."""
+    """It learns from audit events which files the bot uses."""
 
     def __init__(self, settings: ClockSettings, clock: MarketClock, link: Link) -> None:
         self._clock = clock
         self._link = link
+        self._own_directory = os.path.dirname(settings.starts_file)
         #: The computer's nanoseconds and the market's milliseconds at the start of each run so far.
         self._starts = list(START.iter_unpack(Path(settings.starts_file).read_bytes()))
+        self._first_start_ns, _ = self._starts[0]
         self._began_ns, _ = self._starts[-1]
+        self._uses = FileUses(settings.uses_file, self._first_start_ns)
         #: The date that each watched path had at its last check, in the order of their changes.
         self._watched: dict[str, int] = {}
-        #: By device and inode: the date on the disk, and the milliseconds that the bot was told instead.
+        #: For files without a record, by device and inode: the date on the disk, and the time of the bot's first look.
         self._told: dict[tuple[int, int], tuple[int, int]] = {}
+        #: The dates of earlier files that the bot has seen, in seconds and in nanoseconds.
+        self._real_dates: set[float] = set()
 
     def install(self) -> None:
         """Follow all files from now on."""
         import_module("matchengine_inside.hooks").on_audit_events(
             {
                 "open": self._on_open,
+                "os.remove": self._on_remove,
                 "os.rename": self._on_rename,
-                "os.utime": self._watch,
-                "sqlite3.connect": self._watch,
+                "os.truncate": self._on_write,
+                "os.utime": self._on_write,
+                "shutil.rmtree": self._on_rmtree,
+                "sqlite3.connect": self._on_connect,
             }
         )
         self._clock.before_move = self._date_written_files
         atexit.register(self._date_written_files)
-        wrappers = {"stat": self._stat, "lstat": self._stat, "fstat": self._stat, "scandir": self._scandir}
+        wrappers: dict[str, Original] = dict.fromkeys(("stat", "lstat", "fstat"), self._stat)
+        wrappers.update(scandir=self._scandir, utime=self._utime)
         for name, wrapper in wrappers.items():
             original = getattr(os, name)
             wrap(os, name, wrapper)
@@ -64,27 +80,57 @@ class FileTimes:
                     functions.add(getattr(os, name))
         renew_stat_of_pathlib()
 
-    # --- writing ---------------------------------------------------------------------------
+    # --- using -----------------------------------------------------------------------------
 
-    def _on_open(self, path: Any, _mode: object, flags: int) -> None:
-        if flags & (os.O_WRONLY | os.O_RDWR):
-            self._watch(path)
+    def _on_open(self, file: Any, _mode: object, flags: int) -> None:
+        with suppress(OSError, ValueError):
+            if not S_ISREG(real_stat(file).st_mode):
+                return
+        is_read = not flags & (os.O_WRONLY | os.O_TRUNC)
+        is_write = bool(flags & (os.O_WRONLY | os.O_RDWR))
+        self._use(file, is_read=is_read, is_write=is_write)
 
-    def _on_rename(self, _source: object, target: Any, *_: object) -> None:
-        self._watch(target)
+    def _on_connect(self, database: Any) -> None:
+        is_uri = isinstance(database, str) and database.startswith("file:")
+        self._use(unquote(urlsplit(database).path) if is_uri else database, is_read=True, is_write=True)
 
-    def _watch(self, file: Any, *_: object) -> None:
+    def _on_write(self, file: Any, *_: object) -> None:
+        self._use(file, is_read=False, is_write=True)
+
+    def _on_rename(self, source: Any, target: Any, _source_directory: int, target_directory: int) -> None:
+        self._on_write(source)
+        self._on_remove(target, target_directory)
+
+    def _on_remove(self, file: Any, directory: int) -> None:
+        self._on_write(file)
+        # Otherwise a bot that keeps replacing its state would leave a record each time.
+        if directory < 0:
+            with suppress(OSError, ValueError):
+                os.remove(self._record_path(real_stat(file, follow_symlinks=False)))
+
+    def _on_rmtree(self, top: Any, *_: object) -> None:
+        """Its own calls of ``os.remove`` have only the files' names, without their directories."""
+        for directory, _subdirectories, names in os.walk(top):
+            for name in names:
+                self._use(os.path.join(directory, name), is_read=False, is_write=False)
+
+    def _use(self, file: Any, *, is_read: bool, is_write: bool) -> None:
         try:
             path = os.path.abspath(os.fsdecode(file))
+            if path.startswith(self._own_directory) or "__pycache__" in path:
+                return
+            self._uses.note(path, is_read)
         except (TypeError, OSError):
             return  # a descriptor, or a working directory that is gone
-        if path in self._watched or "__pycache__" in path:
+        if not is_write or path in self._watched:
             return
         if len(self._watched) >= _MAX_WATCHED:
             self._date_written_files()
         self._watched[path] = 0
         for oldest in list(self._watched)[:-_MAX_WATCHED]:
             self._watched.pop(oldest, None)
+
+    # --- writing dates ---------------------------------------------------------------------
 
     def _date_written_files(self) -> None:
         if self._link.is_worker():
@@ -97,46 +143,114 @@ class FileTimes:
 
     def _date_if_written(self, path: str, checked_ns: int) -> None:
         status = real_stat(path)
-        # An earlier date is from an earlier run, or the bot has chosen it.
-        is_written = status.st_mtime_ns != checked_ns and status.st_mtime_ns >= self._began_ns
-        if is_written and S_ISREG(status.st_mode):
-            now_ns = self._clock.now_ms * 10**6
-            os.utime(path, ns=(now_ns, now_ns))
-            self._watched.pop(path, None)
-            self._watched[path] = now_ns
+        disk_ns = status.st_mtime_ns
+        if disk_ns == checked_ns or is_older(status, self._began_ns) or not S_ISREG(status.st_mode):
+            return
+        if self._recorded_ns(status) is None:
+            disk_ns = self._record(path, self._clock.now_ms * 10**6)
             self._told.pop((status.st_dev, status.st_ino), None)
+        self._watched.pop(path, None)
+        self._watched[path] = disk_ns
 
-    # --- reading ---------------------------------------------------------------------------
+    def _utime(self, utime: Original, /, path: Any, times: Any = None, **options: Any) -> None:
+        """A date that the bot chooses comes from the market's clock, unless it is copied from an earlier file."""
+        chosen = times or options.get("ns")
+        if not chosen or chosen[1] in self._real_dates:
+            utime(path, times, **options)
+            return
+        shown_ns = round(times[1] * 10**6) * 1000 if times else options.pop("ns")[1]
+        utime(path, **options)
+        self._record(path, shown_ns, **options)
 
-    def _scandir(self, scandir: Original, /, *arguments: Any, **options: Any) -> Any:
-        """Its entries read their dates from the disk in compiled code."""
-        self._date_written_files()
-        return scandir(*arguments, **options)
+    def _record(self, file: Any, shown_ns: int, **options: Any) -> int:
+        """Let a file that was just written show this date.  Returns its date on the disk."""
+        status = real_stat(file, **options)
+        # The disk's clock ticks only every few milliseconds, in which hours may pass in the market.  Setting the date
+        # back by a microsecond makes a second write within the same tick visible.
+        with suppress(PermissionError):
+            real_utime(file, ns=(status.st_atime_ns, status.st_mtime_ns - 1000), **options)
+        disk_ns = real_stat(file, **options).st_mtime_ns
+        # Without truncating, because another process may be reading the record.
+        with open(os.open(self._record_path(status), os.O_WRONLY | os.O_CREAT, 0o600), "wb") as record:
+            record.write(_RECORD.pack(disk_ns, shown_ns))
+        return disk_ns
+
+    def _record_path(self, status: os.stat_result) -> str:
+        return os.path.join(self._own_directory, f"date-{status.st_dev}-{status.st_ino}")
+
+    # --- reading dates ---------------------------------------------------------------------
+
+    def _scandir(self, scandir: Original, /, *arguments: Any, **options: Any) -> _Entries:
+        return _Entries(scandir(*arguments, **options), self._stat)
 
     def _stat(self, stat: Original, /, *arguments: Any, **options: Any) -> Any:
         status = stat(*arguments, **options)
+        if is_older(status, self._first_start_ns):
+            self._real_dates.update((status.st_mtime, status.st_mtime_ns))
+            return status
+        time_ns = self._recorded_ns(status)
+        if time_ns is None:
+            time_ns = self._estimated_ms(status) * 10**6
         _, (fields, named) = status.__reduce__()
         fields = list(fields)
         for name, place in _PLACES.items():
-            if named[f"{name}_ns"] > self._clock.now_ms * 10**6:
-                time_ms = self._changed_ms(status)
-                fields[place] = time_ms // 1000
-                named.update({name: time_ms / 1000, f"{name}_ns": time_ms * 10**6})
+            fields[place] = time_ns // 10**9
+            named.update({name: time_ns / 10**9, f"{name}_ns": time_ns})
         return os.stat_result(fields, named)
 
-    def _changed_ms(self, status: os.stat_result) -> int:
+    def _recorded_ns(self, status: os.stat_result) -> int | None:
+        """None if the file has no record, or was written after it."""
+        try:
+            disk_ns, shown_ns = _RECORD.unpack(Path(self._record_path(status)).read_bytes())
+        except (OSError, struct.error):
+            return None
+        return shown_ns if disk_ns == status.st_mtime_ns else None
+
+    def _estimated_ms(self, status: os.stat_result) -> int:
+        """The start of the earlier run that has written the file, or else the time of the bot's first look."""
         disk_ns = status.st_mtime_ns
-        if disk_ns <= self._clock.now_ms * 10**6:
-            return disk_ns // 10**6
         if disk_ns < self._began_ns:
-            return self._start_of_run_ms(disk_ns)
+            _, start_ms = self._starts[bisect_right(self._starts, (disk_ns, math.inf)) - 1]
+            return int(start_ms)
         key = status.st_dev, status.st_ino
         if key not in self._told or self._told[key][0] != disk_ns:
             self._told[key] = disk_ns, self._clock.now_ms
         return self._told[key][1]
 
-    def _start_of_run_ms(self, real_ns: int) -> int:
-        """Of the last run that began by this real time, or else of the first run."""
-        later = bisect_right(self._starts, (real_ns, math.inf))
-        _, start_ms = self._starts[max(later - 1, 0)]
-        return int(start_ms)
+
+class _Proxy:
+    """Stands in for an object of ``os.scandir``, which reads dates in compiled code and cannot be subclassed."""
+
+    def __init__(self, original: Any, stat: Callable[..., Any]) -> None:
+        self._original = original
+        self._stat = stat
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._original, name)
+
+
+class _Entry(_Proxy):
+    # For `isinstance`.
+    __class__ = os.DirEntry  # type: ignore[assignment]
+
+    def __fspath__(self) -> Any:
+        return self._original.path
+
+    def stat(self, **options: Any) -> Any:
+        if os.name == "nt":  # there, an entry's status lacks the inode
+            return os.stat(self, **options)
+        return self._stat(self._original.stat, **options)
+
+
+class _Entries(_Proxy):
+    def __iter__(self) -> _Entries:
+        return self
+
+    def __next__(self) -> _Entry:
+        return _Entry(next(self._original), self._stat)
+
+    def __enter__(self) -> _Entries:  # noqa: PYI034 - Python 3.9
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._original.close()

@@ -56,6 +56,7 @@ class ClockSettings(NamedTuple):
     deaths_file: str
     starts_file: str
     time_file: str
+    uses_file: str
 
     def note_start(self) -> None:
         """Record that a run of the bot begins, with the date that the computer gives a file now."""
