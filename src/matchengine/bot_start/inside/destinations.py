@@ -29,7 +29,10 @@ MESSENGERS: Final = {
 }
 
 #: "CONNECT host:port HTTP/1.1", or a request with a whole URL, as in "GET http://user@host/ HTTP/1.1".
-_HTTP_PROXY: Final = re.compile(rb"(?:CONNECT (?=\S+ HTTP/)|[A-Z]+ (?:http|ws)s?://)(?:[^\s/]*@)?(\[\S+?\]|[\w.-]+)")
+#: The version may lie beyond the bytes that are read, so a very long URL counts without it.
+_HTTP_PROXY: Final = re.compile(
+    rb"(?=[A-Z]+ (?:\S+ HTTP/\d|\S{4000}))(?:CONNECT |[A-Z]+ (?:http|ws)s?://)(?:[^\s/]*@)?(\[\S+?\]|[\w.-]+)"
+)
 #: Version 4, CONNECT, a port that is not 0, the address, the user's name, and in SOCKS4a the host's name.
 _SOCKS4: Final = re.compile(rb"\x04\x01(?!\0\0)..(?P<ip>.{4})[^\0]*\0(?:(?P<name>[\w.-]+)\0)?", re.DOTALL)
 #: Version 5, CONNECT or UDP, a reserved byte, an IPv4 or IPv6 address or else a name with its length, and the port.
