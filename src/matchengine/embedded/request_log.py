@@ -16,7 +16,7 @@ import msgspec
 
 from matchengine.embedded.faults.interference import BotCall, BotConnection, Interference, TargetFiller
 from matchengine.embedded.faults.products import FUTURES, Product, product_of
-from matchengine.embedded.faults.traffic import BotRequest
+from matchengine.embedded.faults.traffic import BotRequest, request_of
 from matchengine.gateways.web.server.api_errors import ApiError
 
 _MAX_KEPT: Final = 10_000
@@ -142,6 +142,10 @@ class LoggingInterference(Interference):
             texts = {name: value for name, value in error.items() if isinstance(value, str)}
             redacted = {name: _QUOTED_LISTEN_KEY.sub("LISTEN_KEY", text) for name, text in texts.items()}
             self._count_refusals(request, status, error | redacted)
+
+    def note_withheld(self, code: int, reason: str) -> None:
+        """Count as a refusal what the gateway has withheld without an error."""
+        self.refused(request_of("(no error was sent)", {}, 0), HTTPStatus.OK.value, {"code": code, "msg": reason})
 
     def _count_refusals(self, request: BotRequest, status: int, body: object) -> None:
         match body:

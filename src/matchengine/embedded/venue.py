@@ -312,6 +312,7 @@ class EmbeddedVenue(DeclaredVenue):
         self._flush_proxy = await stack.enter_async_context(proxy)
         controls = control_operations(self.controls, self.views, self.advances)
         self.gateway = await stack.enter_async_context(serving(settings, inner, controls=controls, direct=direct))
+        self.gateway.server.on_withheld = self._interference.note_withheld
 
     async def _serve_fix(self, address: str) -> None:
         config = GatewayConfig(address, DEFAULT_COMP_ID, self.file.sessions, self.address, market_ns=self.clock.now_ns)

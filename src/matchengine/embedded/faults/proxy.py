@@ -35,6 +35,7 @@ from matchengine.gateways.web.application import ends_with_its_client
 from matchengine.gateways.web.market.stream_names import names_in
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.binance_sockets import PROXY_PING
+from matchengine.gateways.web.server.connection import POLICY_VIOLATION, TRY_LATER
 from matchengine.gateways.web.server.connection_limits import HttpConnection, serving_http
 from matchengine.gateways.web.server.direct_requests import DirectRequests
 from matchengine.gateways.web.server.outcome import json_response
@@ -48,6 +49,8 @@ _WEIGHT_HEADERS: Final = ("X-MBX-USED-WEIGHT", "X-MBX-USED-WEIGHT-1M")
 _MESSAGES: Final = (WSMsgType.TEXT, WSMsgType.BINARY, WSMsgType.PING, WSMsgType.PONG)
 #: How long requests in flight may take at the end; longer than the gateway lets them wait.
 _STOP_TIMEOUT_S: Final = 60
+#: The refusal that is counted for a WebSocket which the gateway drops before the handshake.
+_NO_HANDSHAKE: Final = {"code": -1001, "msg": "the gateway is down, or the bot has max_client_connections open"}
 
 
 @contextlib.asynccontextmanager
@@ -261,8 +264,8 @@ class _Relay:
         except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
             refusal = error.response if isinstance(error, _HandshakeRefusedError) else web.Response(status=502)
-            if isinstance(refusal.body, bytes):
-                self._note_refusal(refusal.status, _decoded(refusal.body))
+            told = _decoded(refusal.body) if isinstance(refusal.body, bytes) else _NO_HANDSHAKE
+            self._note_refusal(refusal.status, told)
             refusal.force_close()
             return refusal
         async with self._upstream:
@@ -357,6 +360,9 @@ class _Relay:
                     elif message.data == PROXY_PING and pongs:
                         pongs.popleft().set()
                 self._last_message = message
+                if message.type is WSMsgType.CLOSE and message.data in (POLICY_VIOLATION, TRY_LATER):
+                    closing = {"code": int(message.data), "msg": f"the connection was closed: {message.extra}"}
+                    self._note_refusal(HTTPStatus.SWITCHING_PROTOCOLS.value, closing)
         finally:
             self._pongs = None
             for pong in pongs:

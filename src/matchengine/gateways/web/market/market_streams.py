@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import re
 from collections.abc import Sequence
 from functools import partial
@@ -26,8 +25,6 @@ from matchengine.gateways.web.server.outcome import STOPPED, api_error_of
 from matchengine.gateways.web.server.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
 from matchengine.replication.client.refusals import UnauthenticatedError
 
-logger = logging.getLogger(__name__)
-
 #: Streams of one connection.
 _MAX_STREAMS: Final = 200
 #: Under Binance's rules, the connection is read on while this many requests wait.
@@ -36,6 +33,7 @@ _MAX_WAITING: Final = 32
 _BINANCE_ID: Final = re.compile(r"[\w-]{1,36}", re.ASCII)
 #: The codes of the errors for a stream that does not exist, and for a market that does not.
 NO_SUCH_STREAM: Final = (2, -1121)
+SILENT_STREAM: Final = "a stream stays silent, as at Binance"
 
 
 class _Subscription(NamedTuple):
@@ -155,7 +153,8 @@ class MarketStreams(WebConnection):
         except ApiError as error:
             if self._rules is None or error.code not in NO_SUCH_STREAM:
                 raise
-            logger.warning("a stream stays silent, as at Binance: %(why)s", {"why": error.detail or error.text})
+            why = (error.detail or error.text).removeprefix("Invalid request: ")
+            self._market_data.server.note_withheld(error.code, f"{SILENT_STREAM}: {why}")
             self._subscriptions[name] = None
             return
         await feed.prepare(stream)

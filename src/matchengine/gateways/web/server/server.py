@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
@@ -30,6 +31,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
 from matchengine.venue.client.gateway_reader import GatewayReader
 from matchengine.venue.client.reader import ExchangeReader
+
+logger = logging.getLogger(__name__)
 
 #: Their feeds share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
 MAX_ACCOUNTS: Final = 2000
@@ -105,6 +108,13 @@ class Server:
         self.turns = defaultdict[int, Turns](Turns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self.new_name: Callable[[], bytes] = random_name
+        #: Gets the arguments of :meth:`note_withheld`.
+        self.on_withheld: Callable[[int, str], None] = lambda _code, _reason: None
+
+    def note_withheld(self, code: int, reason: str) -> None:
+        """Log what a client does not get, although no error tells it so.  ``code`` is the error that would fit."""
+        logger.warning("%(reason)s", {"reason": reason})
+        self.on_withheld(code, reason)
 
     def count_new_names(self) -> None:
         """Make the client ids that the gateway chooses the same in every run; only for a new cluster's only gateway."""

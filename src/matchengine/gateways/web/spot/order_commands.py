@@ -9,7 +9,6 @@ knows that a cluster has a feature level.
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Awaitable, Sequence
 from functools import partial
 from typing import Final
@@ -30,8 +29,6 @@ from matchengine.venue.client import older_levels
 from matchengine.venue.client.order_checks import read_status
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text, read_facts
 from matchengine.venue.typed_records import REJECTIONS, ReportRow, ReportType
-
-logger = logging.getLogger(__name__)
 
 #: How long after the deadline of a call its response still waits for the lists of its orders.
 _LATE_S: Final = 1.0
@@ -165,5 +162,6 @@ async def lists_of(
             async with asyncio.timeout_at(call.deadline_s + _LATE_S):
                 return await read_lists(spot.server.reader_of(call), orders, beside)
     except (MatchEngineError, TimeoutError) as error:
-        logger.warning("a response lacks the lists of its orders: %(why)s", {"why": str(error) or "no response"})
+        why = str(error) or "no response"
+        spot.server.note_withheld(-1001, f"a response lacks the lists of its orders: {why}")
     return {}
