@@ -8,6 +8,7 @@ import pytest
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.client.shared_calls import SharedCalls
+from matchengine.replication.client.single_commands import until_answered
 from matchengine.replication.forwarding import Forwarder
 from matchengine.util.link_timeout import transfer_s
 from matchengine.v1 import machine_pb2 as pb
@@ -61,3 +62,16 @@ async def test_forwarded_commands_wait_while_the_leader_answers_others_and_fail_
         last.result()
     answers.release()
     await loop.passes(0)
+
+
+@on_shifted_loop
+async def test_a_command_with_an_id_does_not_wait_in_a_moving_queue_until_the_id_is_forgotten():
+    loop = asyncio.get_running_loop()
+    waiting = asyncio.create_task(until_answered(asyncio.Event().wait, TIMEOUT_S, has_id=True, last_answer_s=loop.time))
+    await loop.passes(0)
+    for _ in range(4):
+        assert not waiting.done()
+        await loop.passes(TIMEOUT_S / 2)
+    await loop.passes(1)  # the pause after a failed attempt
+    with pytest.raises(UnknownOutcomeError):
+        waiting.result()

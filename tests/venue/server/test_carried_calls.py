@@ -9,6 +9,7 @@ import pytest
 from async_waiting import until
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, fundings
 from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
+from matchengine.replication.admission import quotas
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import NotFoundError
@@ -271,3 +272,36 @@ async def test_a_stream_refuses_other_methods_and_unreadable_requests(venue, met
         request.call.CopyFrom(pb.CarriedCall(method=method, request=data))
         stream = OrderEntryStub(at.client.channels.get(session.leader)).Stream(iter([request]))
         assert [response.call.code async for response in stream] == [code.value[0]]
+
+
+async def test_no_batch_overtakes_a_call_that_waits_for_a_leader(venue):
+    async with venue() as at:
+        at.release()
+        ended = []
+
+        async def note(name, call):
+            await call
+            ended.append(name)
+
+        batch = [pb.Command(cancel_all=pb.CancelAll())]
+        for _ in range(2):
+            session = at.client.session
+            session.driver.moved_from(session.leader, "")
+            calls = (at.client.deposit(1, "USD", "1"), at.client.apply(batch), at.client.deposit(2, "USD", "1"))
+            await asyncio.gather(*map(note, "abc", calls))
+        assert "".join(ended) == "abcabc"
+
+
+async def test_a_call_counts_once_against_its_clients_rate_and_memory(venue, monkeypatch):
+    async with venue() as at:
+        at.release()
+        counted = []
+        begin = quotas.CallLimits.begin
+
+        def note(limits, client, size, *, is_paced):
+            counted.append((size, is_paced))
+            return begin(limits, client, size, is_paced=is_paced)
+
+        monkeypatch.setattr(quotas.CallLimits, "begin", note)
+        await at.deposit()
+        assert counted == [(0, False)]

@@ -17,9 +17,14 @@ class Carrier(NamedTuple):
 
 
 class CarriedCall:
-    """The part of gRPC's context that the guard and unary methods use, for one ``request`` on a stream."""
+    """The part of gRPC's context that the guard and unary methods use, for one ``request`` on a stream.
 
-    def __init__(self, carrier: Carrier, request: Any) -> None:
+    A stream of reads has counted the call against its client's rate.  The stream of a session has not, but has taken
+    the client's memory for the request.
+    """
+
+    def __init__(self, carrier: Carrier, request: Any, *, is_in_session: bool = False) -> None:
+        self.is_in_session = is_in_session
         self._carrier = carrier
         self.request = request
         self._code: grpc.StatusCode | None = None

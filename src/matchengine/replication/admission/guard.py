@@ -219,9 +219,11 @@ class Guard:
         if not client:
             return
         # Neither a stream of requests, nor bytes that cannot be parsed.
-        size = call.request.ByteSize() if isinstance(call.request, Message) else 0
+        takes_memory = isinstance(call.request, Message) and not call.is_in_session
+        size = call.request.ByteSize() if takes_memory else 0
+        is_paced = call.is_carried and not call.is_in_session
         try:
-            wait_s = self._limits.begin(client, size, is_paced=call.is_carried)
+            wait_s = self._limits.begin(client, size, is_paced=is_paced)
         except BusyError as error:
             metadata = failure_metadata(FailureReason.BUSY)
             await call.context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, str(error), metadata)
@@ -238,8 +240,9 @@ class _Call:
     def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
         self.context = context
         self.identity = identity
-        #: Its stream has brought its request, and has counted it against the client's rate.
+        #: Its stream has brought its request; see :class:`CarriedCall`.
         self.is_carried = isinstance(cast("object", context), CarriedCall)
+        self.is_in_session = self.is_carried and cast("CarriedCall", context).is_in_session
         self.request = cast("CarriedCall", context).request if self.is_carried else request
         self.is_node = identity is not None and identity.role is AccessRole.NODE
         #: Both are ``""`` if there are no limits for them.

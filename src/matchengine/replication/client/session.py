@@ -160,6 +160,8 @@ class ClientSession(Generic[C, A]):
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream
+        #: The calls that wait for a leader, and the commands that must not overtake them.
+        self._waiting_in_line = 0
         self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
             nodes.given, self._calls, self, nodes.members, wire.command_bytes
@@ -336,7 +338,22 @@ class ClientSession(Generic[C, A]):
         ``keeps`` them, the future gets the last one only.
         """
         await self._take_room()
+        if self._waiting_in_line:
+            await self._wait_in_line()
         return self._queue(command, heard, keeps=keeps)
+
+    async def _wait_in_line(self) -> None:
+        """Wait for a leader behind the calls that do so already.  On failure, the place in the window is free again."""
+        self._waiting_in_line += 1
+        try:
+            if self._waiting_in_line > 1 and self._has_leader.is_set():
+                await asyncio.sleep(0)  # those ahead have been woken, and have not run yet
+            await self._until_connected()
+        except BaseException:
+            self._room.release()
+            raise
+        finally:
+            self._waiting_in_line -= 1
 
     async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> None:
         """Wait for one place in the window, queue the commands from ``take()``, and return when all have ended."""
@@ -392,11 +409,7 @@ class ClientSession(Generic[C, A]):
         ``on_queued`` gets True when the command enters the queue, and False when it is taken back.
         """
         await self._take_room()
-        try:
-            await self._until_connected()
-        except BaseException:
-            self._room.release()
-            raise
+        await self._wait_in_line()
         ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), None, keeps=False)
         ticket.on_end = self._room.release
         self.driver.commands.add(command, ticket, is_call=True)

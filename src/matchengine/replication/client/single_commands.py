@@ -46,15 +46,22 @@ async def until_answered(
 ) -> bytes:
     """The answer of ``attempt()``, which is repeated for ``timeout_s`` while that is safe and may help.
 
-    ``last_answer_s`` returns when the command's queue has last moved.  An attempt may wait for ``timeout_s`` from then.
+    ``last_answer_s`` returns when the command's queue has last moved.  An attempt may wait for ``timeout_s`` from then,
+    but a command with an id waits for twice ``timeout_s`` at most.
     """
     deadline_s = asyncio.get_running_loop().time() + timeout_s
+    # The command may repeat an earlier one.  If it waited until the id is forgotten, it would be executed again.
+    latest_s = deadline_s + timeout_s if has_id else inf
+
+    def postponed_deadline_s() -> float:
+        return min(max(deadline_s, last_answer_s() + timeout_s), latest_s)
+
     check_cancelled = cancellation_check()
     may_be_executed = False
     pause_factor = 1
     while True:
         try:
-            return await _by(lambda: max(deadline_s, last_answer_s() + timeout_s), attempt())
+            return await _by(postponed_deadline_s, attempt())
         except (InvalidArgumentError, TooLargeError):
             raise
         except MatchEngineError as error:

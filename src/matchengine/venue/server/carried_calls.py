@@ -209,7 +209,7 @@ class CarryingStream:
         inner.sequence = request.sequence
         inner.acknowledged = request.acknowledged
         await self._take_turn(method, getattr(inner, "symbol", ""))
-        call = CarriedCall(self._carrier, inner)
+        call = CarriedCall(self._carrier, inner, is_in_session=True)
         try:
             response = await handler.stream_unary(None, call)
         except grpc.aio.AbortError:
