@@ -380,6 +380,48 @@ def test_what_cannot_be_followed_has_no_result(text, cause):
     assert not run.stdout
 
 
+LAUNCHER = """
+import multiprocessing
+def trade(rest_s):
+    time.sleep(60)
+    buy()
+    time.sleep(rest_s)
+def start(rest_s=1e6):
+    child = multiprocessing.get_context("fork").Process(target=trade, args=[rest_s])
+    child.start()
+    return child
+"""
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "start(); time.sleep(5); start().join()",
+        "start(); [time.sleep(1) for _ in range(3000)]; start().join()",
+        "start(); threading.Timer(600, start).start(); time.sleep(1e6)",
+        "for _ in range(2): threading.Thread(target=lambda: start().join()).start()",
+        "start(); time.sleep(600); buy(); time.sleep(1e6)",
+    ],
+)
+def test_a_second_trader_is_refused_whenever_it_starts(text):
+    assert "several processes" in run_text(LAUNCHER + text, options=FOR_AN_HOUR, exit_code=2).stderr
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "start().join()",
+        "start(); time.sleep(1e6)",
+        "child = start()\nwhile child.is_alive(): time.sleep(1)",
+        "child = start(rest_s=600)\nwhile child.is_alive(): time.sleep(1)",
+        "multiprocessing.get_context('fork').Pool(1).apply(trade, [1e6])",
+    ],
+)
+def test_a_launcher_may_watch_one_trader(text):
+    run_text(LAUNCHER + text, options=FOR_AN_HOUR)
+    assert [fill["time"][11:16] for fill in read_fills()] == ["07:01"]
+
+
 def test_a_refused_run_leaves_no_report_that_looks_like_its_own():
     run_text("buy()")
     run_text("buy()", options=(CANDLES, "--past=9d"), exit_code=2)
@@ -419,6 +461,17 @@ queue.Queue().get(timeout=3)
 """
     run = run_text(text, exit_code=1)
     assert re.search("Empty\n(.*%.*\n)?.*crashed.* 2024-03-01 08:11:28 UTC", run.stderr)
+    report = json.loads(run.stdout)
+    [death] = report["dead_threads"]
+    assert death["traceback"][0] == f"{death['place']} in <module>"
+    assert "has died of Empty" in report["advice"][0]
+    assert "--every" not in run.stdout
+
+
+def test_a_refused_program_is_no_address():
+    report = json.loads(run_text("assert os.system('echo traded')\nbuy()\ntime.sleep(1e6)", options=FOR_AN_HOUR).stdout)
+    assert (report["blocked"], report["refused_programs"]) == ([], ["the shell command echo"])
+    assert {"blocked", "programs"} & {each["kind"] for each in report["doubts"]} == {"programs"}
 
 
 def test_a_thread_that_died_is_in_the_report():

@@ -8,6 +8,7 @@ import psutil
 import pytest
 
 from matchengine.backtest.children import Children
+from matchengine.backtest.inside.link import IDLE, TRADING, WORKING
 from matchengine.bot_start.fence import fenced_thread
 from waiting import until
 
@@ -33,7 +34,7 @@ def test_a_child_has_not_ended_before_its_last_thread():
     command = [sys.executable, "-c", BOT, CHILD_WHOSE_FIRST_THREAD_ENDS]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as bot:
         assert bot.stdout.readline()
-        assert Children().look_at(bot.pid) == (True, True)
+        assert Children().look_at(bot.pid) == WORKING
 
 
 @pytest.mark.ci
@@ -55,8 +56,10 @@ def test_a_child_that_waits_for_the_backtest_is_not_idle():
     ):
         try:
             until(is_held.is_set, "the call at the fence")
-            assert all(children.look_at(bot.pid).can_run for _ in range(3))
+            assert all(children.look_at(bot.pid) == WORKING for _ in range(3))
         finally:
             may_continue.set()
-        until(lambda: not children.look_at(bot.pid).can_run, "an idle child")
-        assert children.look_at(bot.pid, [each.pid for each in psutil.Process(bot.pid).children()]).can_run
+        until(lambda: children.look_at(bot.pid) == IDLE, "an idle child")
+        [sleeper] = psutil.Process(bot.pid).children()
+        assert children.look_at(bot.pid, [sleeper.pid]) == WORKING
+        assert children.look_at(bot.pid, trader=sleeper.pid) == TRADING

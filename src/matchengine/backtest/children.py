@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import psutil
 
-from matchengine.backtest.inside.link import ChildStatus
+from matchengine.backtest.inside.link import ABSENT, IDLE, TRADING, WORKING
 
 #: The real time in which a process that works uses some CPU time, even where that is counted in ticks.
 _SAMPLE_S: Final = 0.05
@@ -31,18 +31,19 @@ class Children:
         #: Whether there was a child on Windows, where one that the computer starves looks idle.
         self.has_unwatched = False
 
-    def look_at(self, parent: int, served: Collection[int] = ()) -> ChildStatus:
-        """Of the descendants of a process.  The ``served`` processes are at work even asleep, as they wait for us."""
+    def look_at(self, parent: int, served: Collection[int] = (), trader: int = 0) -> int:
+        """What the descendants of a process do.  The ``served`` ones are at work even asleep, as they wait for us."""
         found = _activities(parent)
         has_worked = found != self._last.pop(parent, None)
         if not found:
-            return ChildStatus(has_children=False, can_run=False)
+            return ABSENT
         self._last[parent] = found
         self.has_unwatched = psutil.WINDOWS
         can_run = has_worked or any(each.is_runnable or pid in served for pid, each in found.items())
-        if can_run:
-            time.sleep(_SAMPLE_S)
-        return ChildStatus(has_children=True, can_run=can_run)
+        if not can_run and trader not in found:
+            return IDLE
+        time.sleep(_SAMPLE_S)
+        return TRADING if trader in found else WORKING
 
 
 def _is_console_host(process: psutil.Process) -> bool:

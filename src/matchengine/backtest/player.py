@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 import threading
 import time
@@ -12,7 +13,7 @@ from datetime import timedelta
 from typing import Final
 
 from matchengine.backtest.children import Children
-from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE, Advanced, ChildStatus
+from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE, WORKING, Advanced
 from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.stream_schedule import StreamSchedule
@@ -23,6 +24,8 @@ from matchengine.flows.file_dates import date_text
 _MINUTE_MS: Final = 60_000
 #: A long sleep passes in parts, between which progress is shown and Ctrl-C is noticed.
 _MAX_ADVANCE_MS: Final = 240 * _MINUTE_MS
+#: Longer than the watchdog takes to free the threads of a launcher, one of which is blocked in a wait for the trader.
+_LAUNCHER_S: Final = 3
 _SEVERAL_PROCESSES: Final = (
     "it trades or waits in several processes, and the market's clock can follow only one. "
     "Start the program that trades directly, and let it work in one process."
@@ -66,6 +69,17 @@ class Player:
         self._news.clear()
         if self._failure is not None:
             raise self._failure
+
+    def let_launchers_finish(self, bot: int, timeout_s: float) -> None:
+        """The market has ended, but a launcher trails it, and may yet start a second trader.  InputError if it does."""
+        processes = Children()
+        is_at_work = self._trading_process != bot
+        if is_at_work:
+            time.sleep(_LAUNCHER_S)
+        deadline_s = time.monotonic() + timeout_s
+        while is_at_work and time.monotonic() < deadline_s:
+            is_at_work = processes.look_at(os.getpid(), self._asking.copy()) == WORKING
+            self.wait(0)
 
     def pause(self) -> None:
         """Return when the market stands.  The bot gets no more responses, so it stands too."""
@@ -118,27 +132,30 @@ class Player:
             self._news.set()
 
     async def _answer(self, request: bytes, writer: asyncio.StreamWriter) -> None:
-        kind, process, goal_ms = REQUEST.unpack(request)
-        response: Advanced | ChildStatus
+        kind, process, time_ms = REQUEST.unpack(request)
         if kind == CHILDREN:
             response = await self._children_of(process)
         else:
             async with self._stepping:
                 if self._is_paused:
                     return
-                response = await self._advance_for(process, goal_ms)
+                response = await self._advance_for(process, time_ms)
         # At the end the bot gets no response, so it stands still until the results are collected.
-        if self.now_ms < self._market.end_ms:
+        # A launcher first learns of the end, so that its remaining timers ring.
+        known_ms = time_ms if kind == CHILDREN else self.now_ms
+        if known_ms < self._market.end_ms:
             writer.write(RESPONSE.pack(*response))
         else:
             self._news.set()
 
-    async def _children_of(self, process: int) -> ChildStatus:
+    async def _children_of(self, process: int) -> tuple[int, int]:
+        """What its descendants do, and how far another process has moved the market."""
         self._asking.add(process)
         try:
-            return await asyncio.to_thread(self.children.look_at, process, {self._trading_process, *self._asking})
+            status = await asyncio.to_thread(self.children.look_at, process, {*self._asking}, self._trading_process)
         finally:
             self._asking.discard(process)
+        return status, 0 if self._trading_process in (0, process) else self.now_ms
 
     async def _advance_for(self, process: int, goal_ms: int) -> Advanced:
         if self._trading_process not in (0, process):

@@ -102,8 +102,8 @@ def run_backtest(
             played=venue.played_candles(),
         )
         doubts = find_doubts(results, run.circumstances(ending))
-        remarks = [] if results.fills else run.explain_no_fills(conduct, doubts)
-        if ending is _BOT_HAS_ENDED:
+        remarks = advice.silent_streams(results.refusals) if results.fills else run.advise(conduct, doubts, ending)
+        if ending is _BOT_HAS_ENDED and not conduct.deaths:
             remarks.append(_FOR_CRON)
         inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
         files = run.stop()
@@ -187,7 +187,7 @@ class _Run:
             ending = self._wait_for_next_start() or self._run_bot()
         self._venue.run(self._unused.wake_all())
         has_reached_binance = bool(self._venue.requests() or self._venue.asked_streams())
-        if self._confinement.blocked() and not has_reached_binance and not ending.has_crashed:
+        if self._obstacles() and not has_reached_binance and not ending.has_crashed:
             cause = f"it has never reached Binance. {_WHAT_IS_REDIRECTED}"
             raise InputError(f"the bot cannot run: {cause}{self._other_causes()}")
         if any(each.thread == _MAIN_THREAD for each in self._deaths()) and not ending.has_crashed:
@@ -247,18 +247,24 @@ class _Run:
                 self._require_binance()
                 self._advise_early()
             self._player.wait(_POLL_S)
+        self._player.let_launchers_finish(bot.pid, self._settings.timeout_s)
         return _REACHED_END
 
     # --- what has gone wrong ---------------------------------------------------------------
 
     def _require_binance(self) -> None:
-        for target in self._confinement.blocked():
+        for target in self._confinement.connections().blocked:
             if is_binance(target.partition(" ")[0].partition(":")[0]):
                 raise InputError(f"it has tried to reach {target}, and was stopped. {_WHAT_IS_REDIRECTED}")
 
+    def _obstacles(self) -> list[str]:
+        connections = self._confinement.connections()
+        lines = [f"A connection to {each} was blocked." for each in connections.blocked]
+        return lines + [f"It could not start {each}." for each in connections.missed_programs]
+
     def _other_causes(self) -> str:
         """Further lines for a bot that cannot run."""
-        lines = [f"A connection to {each} was blocked." for each in self._confinement.blocked()]
+        lines = self._obstacles()
         lines += [f"The thread {each.thread} has died of {each.error} at {each.place}." for each in self._deaths()]
         lines += [f"Also, {each}." for each in self._causes()]
         return "".join(f"\n{line}" for line in lines)
@@ -283,8 +289,9 @@ class _Run:
         """What the doubts need beyond the results."""
         self._demands.note_streams(self._venue.asked_streams())
         has_ended_early = self._player.now_ms < self._market.end_ms and not ending.is_interrupted
+        has_unwatched = self._player.children.has_unwatched
         return Circumstances(
-            self._market, self._demands, has_ended_early, self._venue.troubles, self._player.children.has_unwatched
+            self._market, self._demands, has_ended_early, self._venue.troubles, has_unwatched, ending.has_crashed
         )
 
     def conduct(self) -> Conduct:
@@ -296,7 +303,7 @@ class _Run:
             message_count=self._messages.count,
         )
 
-    def explain_no_fills(self, conduct: Conduct, doubts: Sequence[Doubt]) -> list[str]:
+    def advise(self, conduct: Conduct, doubts: Sequence[Doubt], ending: Ending) -> list[str]:
         """The advice for a bot without fills."""
         evidence = advice.Evidence(
             conduct=conduct,
@@ -305,6 +312,7 @@ class _Run:
             causes=self._causes(),
             doubt_kinds={each.kind for each in doubts},
             has_orders=self._venue.has_taken_order(),
+            has_crashed=ending.has_crashed,
         )
         return advice.without_fills(self._market, evidence)
 

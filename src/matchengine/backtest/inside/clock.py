@@ -57,9 +57,9 @@ class MarketClock:
         self.before_move()
         self.on_moved(time_ms - self.now_ms)
         self.now_ms = time_ms
-        if not self._link.is_worker():
+        if not self._link.is_worker() and not self._link.others_ms:
             SHARED_TIME.pack_into(self._shared, 0, time_ms)
-        if time_ms >= min(self._settings.end_ms, self._venue_ms + _MAX_LAG_MS):
+        if time_ms >= min(self._settings.end_ms, max(self._venue_ms, self._link.others_ms) + _MAX_LAG_MS):
             self.settle()
 
     def follow_bot(self) -> None:

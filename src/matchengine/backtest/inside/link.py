@@ -11,6 +11,7 @@ import socket
 import struct
 import sys
 from _thread import RLock
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
@@ -26,6 +27,8 @@ SHARED_TIME: Final = struct.Struct("q")
 START: Final = struct.Struct("!qq")
 ADVANCE: Final = 0
 CHILDREN: Final = 1
+#: What the descendants of a process do.  TRADING means that one of them moves the market.
+ABSENT, IDLE, WORKING, TRADING = range(4)
 
 
 class Advanced(NamedTuple):
@@ -33,13 +36,6 @@ class Advanced(NamedTuple):
 
     now_ms: int
     next_event_ms: int
-
-
-class ChildStatus(NamedTuple):
-    """The response to :data:`CHILDREN`: whether the process has descendants, and whether one of them is at work."""
-
-    has_children: bool
-    can_run: bool
 
 
 class ClockSettings(NamedTuple):
@@ -77,6 +73,8 @@ class Death(NamedTuple):
     time_ms: int
     error: str
     place: str
+    #: The calls, outermost first.
+    traceback: Sequence[str] = ()
 
 
 class Link:
@@ -91,7 +89,9 @@ class Link:
         """Begin without a connection, as the child of a fork must."""
         self._lock = RLock()
         self._socket: socket.SocketType | None = None
-        self._may_have_children = False
+        self.children = ABSENT
+        #: How far another process had moved the market at the last look at the children; 0 if none had.
+        self.others_ms = 0
         #: Whether this process has moved the market, which a launcher or a helper process does not.
         self.has_advanced = False
         self.is_advancing = False
@@ -112,16 +112,17 @@ class Link:
 
     def note_child(self) -> None:
         """This process has started another one."""
-        self._may_have_children = True
+        self.children = max(self.children, IDLE)
 
     def can_child_run(self) -> bool:
-        """Whether a child process is at work.  If one is, this takes a moment."""
-        if not self._may_have_children:
-            return False
-        numbers = self._ask(CHILDREN, 0) or (0, 0)
-        status = ChildStatus(*map(bool, numbers))
-        self._may_have_children = status.has_children
-        return status.can_run
+        """Whether this process has to wait for a child's work.  It does not wait for a child that trades."""
+        if self.children in (IDLE, WORKING):
+            self.look_at_children()
+        return self.children == WORKING
+
+    def look_at_children(self) -> None:
+        """If a child works or trades, this takes a moment."""
+        self.children, self.others_ms = self._ask(CHILDREN, self.others_ms) or (ABSENT, 0)
 
     def _ask(self, kind: int, time_ms: int) -> tuple[int, int] | None:
         with self._lock:

@@ -17,7 +17,7 @@ from typing import Final
 
 from .alarms import Alarm
 from .clock import MarketClock
-from .link import Link
+from .link import TRADING, Link
 from .traffic import Traffic
 
 #: Has a true result when a wait is over.  Any thread may call it, so it changes nothing that the bot can see.
@@ -233,13 +233,16 @@ class Turns:
 
     def _move_time(self) -> bool:
         """Move to the next time at which something happens; False if the time must stand, or if there is none."""
-        if any(each.is_away for each in self._threads):
-            return False
         times = [each.deadline_ms for each in self._threads if each.deadline_ms is not None]
         times += self._traffic.due_times()
         if self.alarm.due_ms is not None:
             times.append(self.alarm.due_ms)
-        if not times:
+        if self._link.children == TRADING:
+            # A launcher's timers must ring, since it may start more of the bot.  They trail the market's time.
+            if not times or min(times) >= self._link.others_ms:
+                self._link.look_at_children()
+                return True
+        elif not times or any(each.is_away for each in self._threads):
             return False
         self._clock.move_to(max(self._clock.now_ms, min(times)))
         self._traffic.deliver_events()

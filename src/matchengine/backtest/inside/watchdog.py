@@ -34,7 +34,7 @@ class Watchdog:
         self._traffic = traffic
         self._turns = turns
         self._timeout_s = timeout_s
-        self._progress = (0, 0)
+        self._progress = (0, 0, 0)
         self._stood_s = 0.0
         self._has_noticed = False
         self._turn = 0
@@ -62,7 +62,7 @@ class Watchdog:
                 self._turns.take_turn_away()
 
     def _judge_standstill(self) -> None:
-        progress = (self._clock.now_ms, len(sys.modules))
+        progress = (self._clock.now_ms, self._link.others_ms, len(sys.modules))
         stands = progress == self._progress and not self._link.is_advancing
         self._progress = progress
         self._stood_s = self._stood_s + _POLL_S if stands else 0
@@ -89,6 +89,8 @@ class Watchdog:
         return f"the market's clock has stood for {seconds} s, while all of the bot's threads wait:\n{places}"
 
     def _remedy(self) -> str:
+        if self._link.others_ms:
+            return "Another process has moved the market, whose clock cannot follow several processes. Use only one."
         if self._turns.running_threads():
             return (
                 "Time moves when all threads wait. Add a time.sleep to a loop that never waits, or use one in place of "
