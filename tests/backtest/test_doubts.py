@@ -60,6 +60,32 @@ def test_a_fill_in_a_gap(applies):
     assert report.inputs.markets[0].missing_candles == 1
 
 
+@pytest.mark.parametrize(
+    ("rows", "doubts"),
+    [
+        ([STILL] * 3 + [None] + [(600_000,) * 4 + (10,)] * 3, {"jump": 1}),
+        ([STILL] * 3 + [(6000,) * 4 + (10,)] * 4, {"jump": 1}),
+        ([STILL] * 3 + [(60_000, 60_000, 6000, 60_000, 10)] + [STILL] * 3, {"jump": 1}),
+        ([STILL] * 3 + [(30_000,) * 4 + (10,)] * 4, {}),
+        ([STILL] * 6 + [(6000,) * 4 + (10,)], {}),
+    ],
+)
+def test_a_jump_that_no_market_makes(rows, doubts):
+    with backtest(write_candles("BTCUSDT.csv", rows)) as run:
+        run.wait(minutes=3)
+        assert counts(run.report()) == doubts
+
+
+@pytest.mark.parametrize(("is_futures", "maker", "taker"), [(False, "0.1", "0.1"), (True, "0.02", "0.05")])
+def test_the_inputs_state_the_fees_and_an_assumed_funding_without_a_doubt(is_futures, maker, taker):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), is_futures=is_futures) as run:
+        report = run.report()
+    text = " ".join(as_text(report).split())
+    assert f"maker's fee {maker}%, taker's fee {taker}%" in text
+    assert ("a constant funding rate is assumed" in text, counts(report)) == (is_futures, {})
+    assert Decimal(as_json(report)["inputs"]["markets"][0]["taker_fee"]) == Decimal(taker) / 100
+
+
 @with_and_without
 def test_a_spread_that_shows_only_in_the_closes(applies):
     chance = random.Random(1)

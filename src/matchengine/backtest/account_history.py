@@ -21,6 +21,7 @@ from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.typed_records import ReportType
+from matchengine.venue_file.rehearsal import rule_of
 
 Cause: TypeAlias = Literal["funding", "liquidation", "other"]
 
@@ -46,6 +47,8 @@ class MarketTerms(NamedTuple):
     #: Less than this much of the base asset, or of the quote asset, cannot be sold.
     min_quantity: Decimal
     min_amount: Decimal
+    #: The maker's and the taker's, in millionths.
+    fees: tuple[int, int] = (0, 0)
 
     @property
     def is_contract(self) -> bool:
@@ -86,12 +89,15 @@ def read_markets(reader: ExchangeReader, began: datetime) -> list[MarketTerms]:
         lot = Decimal(instrument.lot_size)
         if is_perpetual(instrument):
             name = symbol if futures_name(symbol) in listed else futures_name(symbol)
-            markets.append(MarketTerms(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO))
+            terms = reader.contracts(symbol).contracts[0].terms
+            fees = terms.maker_fee, terms.taker_fee
+            markets.append(MarketTerms(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO, fees))
         elif instrument.HasField("assets"):
-            min_amount = Decimal(reader.instrument_status(symbol).rules.min_amount or 0)
-            markets.append(
-                MarketTerms(symbol, symbol, instrument.assets.base, instrument.assets.quote, price, lot, min_amount)
-            )
+            assets = instrument.assets
+            rules = reader.instrument_status(symbol).rules
+            min_amount = Decimal(rules.min_amount or 0)
+            fees = rule_of(rules, "maker_fee"), rules.taker_fee
+            markets.append(MarketTerms(symbol, symbol, assets.base, assets.quote, price, lot, min_amount, fees))
     return markets
 
 

@@ -52,6 +52,8 @@ _SHARE_OF_FUNDS: Final = Decimal("0.01")
 #: A spike has more than this many times the mean volume of the recent candles.
 _SPIKE_FACTOR: Final = 3
 _RECENT_CANDLES: Final = 20
+#: No market's price changes by this factor within a candle, or from one to the next.
+_JUMP_FACTOR: Final = 5
 _MAX_NAMED: Final = 5
 _OWN_RULES: Final = "Use a venue file with Binance's exchange_info"
 
@@ -78,6 +80,7 @@ class Circumstances(NamedTuple):
     troubles: Sequence[str]
     #: The bot had child processes on a system that does not tell whether they wait for the CPU.
     has_unwatched_children: bool = False
+    has_crashed: bool = False
 
 
 class _FileFill(NamedTuple):
@@ -166,7 +169,13 @@ class _Run:
                 f"The bot ended at {minute(results.ended)}, after {_percent(played)} of the run, and the market "
                 f"ended with it. It left {_listed(left) or 'nothing open'}."
             )
-            yield Doubt("early_end", count, text, "Keep the bot running, or start it repeatedly with --every.")
+            remedy = "Keep the bot running, or start it repeatedly with --every."
+            if self._circumstances.has_crashed or results.deaths:
+                remedy = "Mend the cause of its crash, which its output shows."
+            yield Doubt("early_end", count, text, remedy)
+        if programs := results.connections.missed_programs:
+            text = f"The bot could not start {_listed(programs)}."
+            yield Doubt("programs", len(programs), text, "If it decides by their results, do that work in Python.")
         if blocked := results.connections.blocked:
             text = f"The bot could not reach {_counted(len(blocked), 'address')}: {_listed(blocked)}."
             remedy = "If it decides by data from there, give it that data in a local file, or use --allow HOST."
@@ -401,6 +410,12 @@ class _Run:
     # --- assumptions -----------------------------------------------------------------------
 
     def about_assumptions(self) -> Iterator[Doubt]:
+        yield from _of_candles(
+            "jump",
+            [(start_ms, each.market.name) for each in self._histories for start_ms in self._jumps(each)],
+            f"moved the price by a factor of {_JUMP_FACTOR} or more, which is probably a fault of the files",
+            "Look there for a wrong price, another market's candles, or a change of the coin's unit.",
+        )
         yield from self._about_funding()
         yield from self._about_marks()
         estimated = [each for each in self._fills if each.symbol in self._market.estimated]
@@ -416,6 +431,15 @@ class _Run:
             "had the leverage brackets of ETHUSDT. Most contracts need more margin, and are liquidated earlier",
             f"{_OWN_RULES} and leverage_bracket.",
         )
+
+    def _jumps(self, history: PriceHistory) -> Iterator[int]:
+        """The starts of the run's candles that jump, inside or from the close before."""
+        began_ms = as_ms(self._results.began)
+        ended_ms = as_ms(self._results.ended)
+        for before, candle in pairwise(history.played.file.candles):
+            is_played = began_ms - history.length_ms < history.start_ms(candle) < ended_ms
+            if is_played and max(candle.high, before.close) >= _JUMP_FACTOR * min(candle.low, before.close):
+                yield history.start_ms(candle)
 
     def _contracts_without(self, files: Callable[[CandleFlow], object]) -> list[PriceHistory]:
         return [each for each in self._histories if each.market.is_contract and not files(self._flow_of(each))]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from decimal import Decimal
 from pathlib import Path
 from typing import Literal
 
@@ -15,6 +16,7 @@ from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.price_history import PriceHistory
 from matchengine.backtest.results import Results
 from matchengine.backtest.times import as_datetime
+from matchengine.exchange.types import WHOLE_RATE
 from matchengine.flows.candle_file import matching_files
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.venue_file.model import CandleFlow, FillRule
@@ -34,6 +36,9 @@ class MarketInputs(msgspec.Struct, frozen=True):
     has_taker_volume: bool
     fills: FillRule
     seed: int
+    #: Fractions of the notional.
+    maker_fee: Decimal
+    taker_fee: Decimal
 
 
 class Inputs(msgspec.Struct, frozen=True):
@@ -66,6 +71,7 @@ def inputs_of(results: Results, market: MarketPlan, command: Sequence[str], seed
 def _of_market(results: Results, market: MarketPlan, history: PriceHistory, flow: CandleFlow) -> MarketInputs:
     symbol = futures_name(history.market.symbol)
     expected = int((results.ended - results.began).total_seconds() * 1000) // history.length_ms
+    maker_fee, taker_fee = (Decimal(each) / WHOLE_RATE for each in history.market.fees)
     return MarketInputs(
         symbol=symbol,
         product="futures" if history.market.is_contract else "spot",
@@ -78,6 +84,8 @@ def _of_market(results: Results, market: MarketPlan, history: PriceHistory, flow
         has_taker_volume=bool(history.played.file.sums),
         fills=flow.fills or "touch",
         seed=flow.seed,
+        maker_fee=maker_fee,
+        taker_fee=taker_fee,
     )
 
 

@@ -154,6 +154,8 @@ def figures(results: Results) -> dict[str, str]:
         "Refused requests": f"{sum(each.count for each in results.refusals):,}",
         **_about_connections(results.connections),
     }
+    if results.connections.refused_programs:
+        rows["Refused programs"] = ", ".join(results.connections.refused_programs)
     if results.liquidations:
         rows["Liquidations"] += f", with {_money(results, results.liquidation_fees)} to the insurance fund"
     if results.message_count:
@@ -254,6 +256,9 @@ def _about_market(market: MarketInputs, usual_seed: int) -> Iterator[str]:
         yield f"marks from {_files(market.marks)}"
     if market.funding:
         yield f"funding from {_files(market.funding)}"
+    elif market.product == "futures":
+        yield "a constant funding rate is assumed"
+    yield f"maker's fee {short(100 * market.maker_fee)}%, taker's fee {short(100 * market.taker_fee)}%"
     if market.missing_candles:
         yield f"{market.missing_candles:,} missing"
     if not market.has_taker_volume:
