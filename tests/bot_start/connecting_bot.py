@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import os
 import socket
 import subprocess
 import sys
@@ -44,7 +43,7 @@ def child(*options, **arguments):
 def is_blocked(way):
     try:
         way()
-    except PermissionError as error:
+    except (PermissionError, FileNotFoundError) as error:
         if "matchengine blocked" not in str(error):
             raise
         return True
@@ -65,7 +64,7 @@ WAYS = {
     "child": child,
     "isolated child": lambda: child("-I"),
     "child without variables": lambda: child(env={}),
-    "shell": lambda: os.system("exit 0"),
+    "shell": lambda: subprocess.call(["sh", "-c", "exit 0"]),
 }
 if find_spec("aiodns"):
     WAYS["aiodns"] = lambda: asyncio.run(resolve())

@@ -1,6 +1,7 @@
-"""Why a bot may have no fills, from what it has asked the venue and what has happened to it.
+"""What a bot's owner should do next, from what the bot has asked the venue and what has happened to it.
 
-Rules of this file.  A longer run is advised only if nothing else explains why the bot has sent no order.
+Rules of this file.  What the venue has withheld or refused comes first.  A crash is never taken for a planned end.  A
+longer run is advised only if nothing else explains why the bot has sent no order.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from matchengine.backtest.demands import Demands
 from matchengine.backtest.market import MarketPlan
 from matchengine.backtest.results import Conduct
 from matchengine.embedded.request_log import Refusal, SentRequest
+from matchengine.gateways.web.market.market_streams import SILENT_STREAM
 from matchengine.gateways.web.market.markets import futures_name
 
 #: Clients send these at their start, for all products, whatever their bot trades.
@@ -32,6 +34,7 @@ class Evidence(NamedTuple):
     causes: Sequence[str]
     doubt_kinds: set[str]
     has_orders: bool
+    has_crashed: bool
 
 
 def causes(
@@ -50,21 +53,27 @@ def causes(
     spot_orders = [each for each in work if each.is_trading and not each.is_for_futures]
     if spot_orders and market.file.has_only_contracts:
         return ["it sends orders for spot, and this market has only contracts; leave out --futures"]
-    found = [_missed_symbols(market, work, streams), _missing_past(demands), _most_frequent(refusals)]
-    return [each for each in found if each]
+    found = [_missed_symbols(market, work, streams), _most_frequent(refusals), _missing_past(demands)]
+    return [*silent_streams(refusals), *filter(None, found)]
+
+
+def silent_streams(refusals: Sequence[Refusal]) -> list[str]:
+    """One for each kind of cause.  The bot gets no error for these, so its own output cannot show them."""
+    first_by_code = {each.code: each for each in reversed(refusals) if each.reason.startswith(SILENT_STREAM)}
+    return [each.reason for each in first_by_code.values()]
 
 
 def without_fills(market: MarketPlan, evidence: Evidence) -> list[str]:
     """Every cause that the run shows, or else what can be said without one."""
-    return [*_dead_thread(evidence.conduct), *evidence.causes, *_missing_input(evidence)] or [
-        _last_resort(market, evidence)
-    ]
+    return [*evidence.causes, *_crash(evidence), *_missing_input(evidence)] or [_last_resort(market, evidence)]
 
 
-def _dead_thread(conduct: Conduct) -> Iterator[str]:
-    if conduct.deaths:
-        first = conduct.deaths[0]
-        yield f"its thread {first.thread} has died of {first.error}; look for the cause in its output"
+def _crash(evidence: Evidence) -> Iterator[str]:
+    if evidence.conduct.deaths:
+        first = evidence.conduct.deaths[0]
+        yield f"its thread {first.thread} has died of {first.error} in {first.place}; start from that traceback"
+    elif evidence.has_crashed:
+        yield "it has crashed; look for the cause at the end of its output"
 
 
 def _missing_input(evidence: Evidence) -> Iterator[str]:
@@ -74,6 +83,8 @@ def _missing_input(evidence: Evidence) -> Iterator[str]:
     connections = evidence.conduct.connections
     if connections.blocked:
         yield f"it was kept from {_listed(connections.blocked)}; if it needs a host, open that with --allow HOST"
+    if connections.missed_programs:
+        yield f"it could not start {_listed(connections.missed_programs)}; if it needs that, do the work in Python"
     if connections.listening:
         ports = _listed([f"port {each}" for each in connections.listening])
         yield f"it listens at {ports}; if it waits for webhooks there, test it in real time, as a backtest sends none"
@@ -124,6 +135,5 @@ def _missing_past(demands: Demands) -> str:
 
 
 def _most_frequent(refusals: Sequence[Refusal]) -> str:
-    if not refusals:
-        return ""
-    return f"its most frequent refusal is: {refusals[0].example}"
+    errors = [each for each in refusals if not each.reason.startswith(SILENT_STREAM)]
+    return f"its most frequent refusal is: {errors[0].example}" if errors else ""

@@ -13,7 +13,7 @@ import psutil
 
 from matchengine.bot_start.fence import fenced_thread
 from matchengine.bot_start.fence_rules import FenceRules
-from matchengine.bot_start.inside.commands import guarded_python
+from matchengine.bot_start.inside.commands import FOR_LIBRARY, PROGRAM, SHELL_COMMAND, guarded_python
 from matchengine.bot_start.preparation import PreparedBot
 from matchengine.errors import ClusterError
 from matchengine.util import system
@@ -30,6 +30,12 @@ class Connections(NamedTuple):
     allowed_hosts: Sequence[str] = ()
     #: The TCP ports at which the bot still waits for connections.
     listening: Sequence[int] = ()
+    refused_programs: Sequence[str] = ()
+
+    @property
+    def missed_programs(self) -> list[str]:
+        """Those that the bot's own code has asked for.  Libraries ask about the system, and do without an answer."""
+        return [each for each in self.refused_programs if not each.endswith(FOR_LIBRARY)]
 
 
 class Confinement:
@@ -67,18 +73,17 @@ class Confinement:
             raise ClusterError(f"{self._command[0]} cannot be started: {error.strerror}") from error
         return self._process
 
-    def blocked(self) -> list[str]:
-        """What the guard and the fence have refused so far."""
-        return [*dict.fromkeys([*self._bot.blocked(), *self._rules.blocked])]
-
-    def connections(self, also_blocked: Iterable[str]) -> Connections:
-        """What the report says about them."""
+    def connections(self, also_blocked: Iterable[str] = ()) -> Connections:
+        """What the guard and the fence have seen so far."""
+        refused = dict.fromkeys([*self._bot.blocked(), *self._rules.blocked, *also_blocked])
+        programs = [each for each in refused if each.startswith((PROGRAM, SHELL_COMMAND))]
         return Connections(
             is_fenced=self._fenced is not None,
-            blocked=[*dict.fromkeys([*self.blocked(), *also_blocked])],
+            blocked=[each for each in refused if each not in programs],
             passed=[*self._rules.passed],
             allowed_hosts=self._bot.settings.allowed_hosts,
             listening=self._listening_ports(),
+            refused_programs=programs,
         )
 
     def _listening_ports(self) -> list[int]:

@@ -60,6 +60,7 @@ def as_json(report: Report) -> dict[str, Any]:
         "refusals": msgspec.to_builtins(results.refusals),
         "fenced": results.connections.is_fenced,
         "blocked": [*results.connections.blocked],
+        "refused_programs": [*results.connections.refused_programs],
         "other_connections": [*results.connections.passed] if results.connections.is_fenced else None,
         "allowed_hosts": [*results.connections.allowed_hosts],
         "changed_files": [*results.files.changed],
@@ -70,6 +71,7 @@ def as_json(report: Report) -> dict[str, Any]:
                 "time": as_datetime(each.time_ms).isoformat(),
                 "error": each.error,
                 "place": each.place,
+                "traceback": each.traceback,
             }
             for each in results.deaths
         ],

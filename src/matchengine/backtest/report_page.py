@@ -65,6 +65,7 @@ def as_html(report: Report) -> str:
         _doubts(report.doubts),
         _rows(words.figures(results), "figures"),
         *(f"<p><strong>{_text(each)}</strong></p>" for each in words.warnings(results)),
+        *(f"<code>{_text(call)}</code>" for first in results.deaths[:1] for call in first.traceback),
         _figure(f"Equity in {results.currency}", _EQUITY_LEGEND, "equity", ("in", "out", "all")),
         *(_figure(name, _PRICE_LEGEND, "prices", [*_BUTTONS]) for name in results.prices),
         _closed_trades(results),

@@ -45,10 +45,10 @@ def places_of(idents: Collection[int | None]) -> str:
     return "\n".join(lines)
 
 
-def place_of_error(error: BaseException) -> str:
-    """The file and the line."""
+def trace_of(error: BaseException) -> tuple[str, list[str]]:
+    """The file and the line that are most likely at fault, and all calls."""
     stack = _without_ours(traceback.extract_tb(error.__traceback__))
     if not stack:
-        return ""
+        return "", []
     place = _nearest(stack)
-    return f"{place.filename}:{place.lineno}"
+    return f"{place.filename}:{place.lineno}", [f"{each.filename}:{each.lineno} in {each.name}" for each in stack]

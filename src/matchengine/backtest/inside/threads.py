@@ -9,7 +9,7 @@ from typing import Any
 
 from .clock import MarketClock
 from .link import Death, Link
-from .places import place_of_error
+from .places import trace_of
 from .private_names import before_joining_threads, wrap_thread_starts
 from .turns import Turns
 from .wrapping import Original, wrap
@@ -69,7 +69,7 @@ class Threads:
 
     def _tell_death(self, thread: threading.Thread, error: BaseException) -> None:
         if not self._clock.has_ended:
-            self._link.tell(Death(thread.name, self._clock.now_ms, type(error).__name__, place_of_error(error)))
+            self._link.tell(Death(thread.name, self._clock.now_ms, type(error).__name__, *trace_of(error)))
 
     def _is_alive(self, is_alive: Original, thread: threading.Thread) -> bool:
         return bool(is_alive(thread)) and thread.ident not in self._ended
@@ -84,9 +84,10 @@ class Threads:
         def have_all_ended() -> bool:
             return not any(not each.daemon and threading.Thread.is_alive(each) for each in threading.enumerate())
 
-        # With no other thread, the process ends now, and its exit code tells of the error.
+        # A worker without other threads ends now, and its exit code tells the bot of the error.
         error = getattr(sys, "last_value", None)
-        if error is not None and not have_all_ended():
+        is_left_to_bot = self._link.is_worker() and have_all_ended()
+        if error is not None and not is_left_to_bot:
             self._tell_death(threading.main_thread(), error)
         # If this thread is away, an ended one may still be looking for a thread to give the turn to.
         self._turns.yield_turn()

@@ -1,19 +1,31 @@
 """Passes the guard on to the bot's child processes.
 
 Rules of this file.  A Python child gets the variables that load the guard, whatever the bot has done to its own
-environment or has chosen for the child's.  A Python child that would ignore them does not start.
+environment or has chosen for the child's.  A Python child that would ignore them does not start.  A refused
+program fails like a missing one, because bots and libraries are prepared for that.
 """
 
 from __future__ import annotations
 
+import errno
 import os
+import re
 import sys
+import traceback
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final, NoReturn
 
-from .commands import guarded_python, is_python_command, program_name, split_command
+from .commands import (
+    FOR_LIBRARY,
+    PROGRAM,
+    SHELL_COMMAND,
+    guarded_python,
+    is_python_command,
+    program_name,
+    split_command,
+)
 from .hooks import Original, after_import, on_audit_events, wrap
 from .settings import CHILD_VARIABLE, SETTINGS_VARIABLE, BotSettings, with_startup_directory
 
@@ -21,6 +33,12 @@ from .settings import CHILD_VARIABLE, SETTINGS_VARIABLE, BotSettings, with_start
 _OFFLINE_PROGRAMS: Final = frozenset({"uname", "ldconfig", "file", "ver", "clear", "cls", "color", ""})
 #: Libraries ask git for their own version when they are imported.
 _OFFLINE_GIT_COMMANDS: Final = frozenset({"branch", "describe", "log", "rev-list", "rev-parse", "show"})
+#: Takes the place of a refused shell command.  A shell ends with this status if it does not find a program.
+_NOT_FOUND: Final = "exit 127"
+#: The files that only pass on the wish to start a program.
+_STARTERS: Final = re.compile(
+    r"<frozen os>|[/\\](os\.py$|subprocess\.py$|asyncio[/\\]|(bot_start|backtest)[/\\]inside)"
+)
 #: The position of the environment among the arguments of each function.
 _ENVIRONMENT_IN_OS: Final = {"execve": 2, "posix_spawn": 2, "posix_spawnp": 2, "spawnve": 3}
 _ENVIRONMENT_IN_POPEN: Final = 11
@@ -31,9 +49,9 @@ _ENVIRONMENT_IN_CREATE_PROCESS: Final = 6
 class ChildGuard:
     """A program that is not Python is refused too, or with ``only_binance`` starts after a warning."""
 
-    def __init__(self, settings: BotSettings, refuse: Callable[[str], NoReturn]) -> None:
+    def __init__(self, settings: BotSettings, on_refused: Callable[[str], None]) -> None:
         self._only_binance = settings.only_binance
-        self._refuse = refuse
+        self._on_refused = on_refused
         self._warned: set[str] = set()
         self._kept: dict[str, str] = {}
 
@@ -46,9 +64,8 @@ class ChildGuard:
         wrap(os, "unsetenv", self._unset_variable)
         for name, position in _ENVIRONMENT_IN_OS.items():
             self._complete_environment(os, name, position)
-        after_import(
-            "subprocess", lambda module: self._complete_environment(module.Popen, "__init__", _ENVIRONMENT_IN_POPEN)
-        )
+        wrap(os, "system", lambda system, command: system(self._line_to_run(command)))
+        after_import("subprocess", self._guard_popen)
         # multiprocessing and joblib start their workers with these two modules, and not with `subprocess`.
         with suppress(ImportError):
             wrap(import_module("_posixsubprocess"), "fork_exec", self._fork_exec)
@@ -91,6 +108,18 @@ class ChildGuard:
 
         wrap(owner, name, start)
 
+    def _guard_popen(self, subprocess: Any) -> None:
+        def start(original: Original, /, process: Any, args: Any, *given: Any, **options: Any) -> None:
+            if options.get("shell"):
+                line = args if isinstance(args, (str, bytes, os.PathLike)) else " ".join(map(os.fsdecode, args))
+                if self._line_to_run(line) is _NOT_FOUND:
+                    args = _NOT_FOUND
+                    options.pop("executable", None)
+            original(process, args, *given, **options)
+
+        wrap(subprocess.Popen, "__init__", start)
+        self._complete_environment(subprocess.Popen, "__init__", _ENVIRONMENT_IN_POPEN)
+
     def _fork_exec(self, fork_exec: Original, *given: Any) -> Any:
         words, candidates, *_ = arguments = list(given)
         self._check_child(next(filter(os.path.exists, candidates), None), words)
@@ -122,15 +151,24 @@ class ChildGuard:
         if (name, first) in (("sh", "-c"), ("cmd", "/c")):
             self._check_shell(" ".join(command[2:]))
         elif not is_python_command(command):
-            self._judge_other_program(f"the unguarded program {name}")
+            self._judge_other_program(f"{PROGRAM} {name}")
         elif not _loads_guard(command):
-            self._refuse(f"the unguarded program {name}")
+            self._refuse(f"{PROGRAM} {name}")
+
+    def _line_to_run(self, line: Any) -> Any:
+        """A shell raises no exception for a missing program, so a refused command becomes one that only fails."""
+        try:
+            self._check_shell(line)
+        except FileNotFoundError as error:
+            sys.stderr.write(f"{error.strerror}\n")
+            return _NOT_FOUND
+        return line
 
     def _check_shell(self, line: str | bytes) -> None:
         command = os.fsdecode(line).strip()
-        if command not in _OFFLINE_PROGRAMS:
+        if command not in _OFFLINE_PROGRAMS and command != _NOT_FOUND:
             # The rest of the line may hold a secret.
-            self._judge_other_program(f"the shell command {command.split()[0].partition('=')[0]}")
+            self._judge_other_program(f"{SHELL_COMMAND} {command.split()[0].partition('=')[0]}")
 
     def _judge_other_program(self, description: str) -> None:
         if not self._only_binance:
@@ -138,6 +176,13 @@ class ChildGuard:
         if description not in self._warned:
             self._warned.add(description)
             sys.stderr.write(f"matchengine: warning: the bot starts {description}, which can reach the real Binance\n")
+
+    def _refuse(self, description: str) -> NoReturn:
+        files = (each.filename for each in reversed(traceback.extract_stack()))
+        caller = next((file for file in files if not _STARTERS.search(file)), "")
+        is_library = "-packages" in caller or caller.startswith(os.path.dirname(os.__file__))
+        self._on_refused(description + FOR_LIBRARY if is_library else description)
+        raise FileNotFoundError(errno.ENOENT, f"matchengine blocked {description}, which could reach the real Binance")
 
 
 def _loads_guard(command: list[str]) -> bool:

@@ -9,6 +9,10 @@ from collections.abc import Sequence
 from pathlib import Path, PureWindowsPath
 from typing import Final
 
+#: How the list of what is blocked names a program, and what follows the name unless the bot's own code has asked.
+PROGRAM: Final = "the unguarded program"
+SHELL_COMMAND: Final = "the shell command"
+FOR_LIBRARY: Final = " (for a library)"
 _PYTHON: Final = re.compile(r"(python|pypy|py)[0-9.]*[dtw]?")
 #: How installers name a script's interpreter: through sh if its path is long, in the first line, and inside an .exe.
 _INTERPRETER_LINES: Final = (

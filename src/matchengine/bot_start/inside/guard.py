@@ -94,28 +94,31 @@ class ConnectionGuard:
     def _check_host(self, host: str, port: object) -> None:
         is_refused = is_binance(host) if self._settings.only_binance else not is_local(host)
         if is_refused and host not in self._allowed:
-            self.refuse(f"{host}:{port}" if port else host)
+            self._refuse(f"{host}:{port}" if port else host)
 
     def _check_sent(self, connection: object, data: Any, *_: object, **__: object) -> None:
         """Even "localhost" is refused, because the proxy may be a tunnel to another computer."""
         host = proxied_host(data)
         is_refused = is_binance(host) if self._settings.only_binance else bool(host)
         if is_refused:
-            self.refuse(f"{host} through a proxy")
+            self._refuse(f"{host} through a proxy")
         # A bot that has Binance's address from elsewhere escapes the redirection, and would send its key without TLS.
         if is_binance(named := requested_host(data)) and self._leads_elsewhere(connection):
-            self.refuse(f"{named} at an address of the bot's own")
+            self._refuse(f"{named} at an address of the bot's own")
 
     def _leads_elsewhere(self, connection: object) -> bool:
         peer = connection.getpeername() if isinstance(connection, socket.SocketType) else None
         return isinstance(peer, tuple) and not is_local(peer[0]) and peer[0] != self._settings.venue_host
 
-    def refuse(self, target: str) -> NoReturn:
-        """List ``target`` as blocked, and raise PermissionError."""
+    def note_blocked(self, target: str) -> None:
+        """List ``target`` as blocked."""
         if target not in self._blocked:
             self._blocked.add(target)
             with open(self._settings.blocked_file, "a", encoding="utf-8", errors="replace") as file:
                 file.write(f"{target}\n")
+
+    def _refuse(self, target: str) -> NoReturn:
+        self.note_blocked(target)
         rule = "must not reach Binance" if self._settings.only_binance else "must stay on this computer"
         raise PermissionError(errno.EACCES, f"matchengine blocked {target}: a bot under test {rule}")
 

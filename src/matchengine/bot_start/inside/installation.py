@@ -28,7 +28,7 @@ def install() -> None:
     if settings.module:
         _load(Path(settings.module))
     # After the module, which may set variables for the children.
-    ChildGuard(settings, guard.refuse).install()
+    ChildGuard(settings, guard.note_blocked).install()
     # Last, so that the guard and the module see where a connection really leads.
     Redirection(settings, allowed).install()
     if settings.message_port:
