@@ -17,7 +17,7 @@ from matchengine.gateways.web.market.market_streams import SILENT_STREAM
 from matchengine.gateways.web.market.markets import futures_name
 
 #: Clients send these at their start, for all products, whatever their bot trades.
-_INTRODUCTIONS: Final = ("/exchangeInfo", "/ping", "/time", "/getall", "/allPairs", "/leverageBracket")
+_INTRODUCTIONS: Final = ("/exchangeInfo", "/ping", "/time", "/getall", "/allPairs", "/allAssets", "/leverageBracket")
 _TEST_ORDERS: Final = ("order/test", "order.test")
 #: The kinds of doubts that do not keep a signal away.
 _HARMLESS_DOUBTS: Final = {"allowed", "children"}
