@@ -29,6 +29,8 @@ TRAP_KEYWORDS = {"pass_fds", "start_new_session", "preexec_fn", "process_group",
 #: They run in a bot's own Python, which cannot import ``util.system``.
 IN_A_BOT = {
     "matchengine/backtest/inside/descriptor_waits.py": ["os.get_blocking", "sys.platform", "sys.platform"],
+    "matchengine/backtest/inside/file_times.py": ["os.name"],
+    "matchengine/backtest/inside/file_uses.py": ["os.name"],
     "matchengine/backtest/inside/installation.py": ["os.register_at_fork", "sys.platform"],
     "matchengine/backtest/inside/link.py": ["sys.platform"],
 }
