@@ -139,6 +139,7 @@ async def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(na
                 connection.sendall(data)
             if number % (count // 30) == 0:  # a node that is short of processor time must not fall far behind
                 await client.set_limits(2, max_orders=5)
+                await client.channels.status(node.address, 60)  # unlike a stream's message, it waits behind new calls
 
     async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
         await client.add_instrument("ACME", "0.01", "1")
