@@ -22,6 +22,7 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host import feature_levels, group
 from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.ingress import group_commit
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Entry, Role, Server, Suffrage
 from matchengine.replication.sessions import SessionMachine
@@ -214,6 +215,8 @@ class ServedNode(RaftNode):
 @pytest.fixture(autouse=True)
 def backend_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(group, "make_backend", lambda config, _machine, node, _links: ServedBackend(config, node))
+    # A test decides when a held group ends.  The timer would part the commands behind it by chance.
+    monkeypatch.setattr(group_commit, "MAX_WAIT_S", 3600)
 
 
 @pytest.fixture
