@@ -34,6 +34,7 @@ class Gateway:
     def __init__(self, *answers):
         self.server = self.market_data = self.orders = self
         self.steps = []
+        self.withheld = []
         self._answers = iter(answers)
         self.reader_of = lambda _call: self
 
@@ -44,6 +45,9 @@ class Gateway:
 
     def note_changes(self, _reports):
         pass
+
+    def note_withheld(self, code, _reason):
+        self.withheld.append(code)
 
     async def send(self, _call, _key, commands):
         self.steps += [command.WhichOneof("command") for command in commands]
@@ -88,6 +92,7 @@ async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
 async def test_an_amendment_does_not_wait_for_a_list_that_is_not_read_in_time():
     gateway = Gateway([report("5", "4", "4", order_qty="8", ord_type=pb.ORD_TYPE_STOP_LIMIT)])
     assert (await use(amend, gateway, 0, orderId="3", newQty="8"))["amendedOrder"]["qty"] == "8.00000000"
+    assert gateway.withheld == [-1001]
 
 
 async def test_fills_whose_commission_is_not_known_are_left_out():
