@@ -20,7 +20,7 @@ from matchengine.venue.client.gathering import MAX_GATHERED
 LONG_S = 600.0
 #: Above the 4 MiB that a node reads.
 HUGE = "1" * 5_000_000
-SIZES = r"message larger than max \(50000\d\d vs. 4194304\)"
+SIZES = r"message larger than max \(50000\d\d vs. 4194304\)|a request of 50000\d\d bytes is above the limit"
 
 
 def order(number, price="1.00"):
