@@ -36,12 +36,16 @@ Misreading = orders(Inserted)
 async def stop_of(node):
     """The error that stops the node, which must serve no read before."""
     stopping = asyncio.create_task(node.wait_stopped())
-    async with asyncio.timeout(TIMEOUT_S):
-        while not stopping.done():
-            with suppress(MatchEngineError):
-                await node.read_index()
-                pytest.fail(f"the node serves {node.machine.names}")
-            await asyncio.sleep(0.01)
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            while not stopping.done():
+                with suppress(MatchEngineError):
+                    await node.read_index()
+                    pytest.fail(f"the node serves {node.machine.names}")
+                await asyncio.sleep(0.01)
+    finally:
+        # The node may stop after its test has lost interest, and asyncio reports an error that nobody took.
+        stopping.cancel()
     with pytest.raises(MachineError) as caught:
         await stopping
     return str(caught.value)
@@ -99,6 +103,7 @@ async def test_founders_among_which_no_majority_can_agree_serve_nothing(tmp_path
         done, waiting = await asyncio.wait(stopping, return_when=asyncio.FIRST_COMPLETED)
         for task in waiting:
             task.cancel()
+        await asyncio.gather(*waiting, return_exceptions=True)
         assert "the member PAID of the command" in done.pop().result()
 
 
