@@ -2,6 +2,17 @@
 
 from matchengine.book.arguments import BookRules, BookTerms
 from matchengine.book.order_book import OrderBook
-from matchengine.book.records import Depth, Order, PriceLevel, Replay, Trade, Uncrossing
+from matchengine.book.records import Depth, Order, PriceLevel, Replay, Report, Trade, Uncrossing
 
-__all__ = ["BookRules", "BookTerms", "Depth", "Order", "OrderBook", "PriceLevel", "Replay", "Trade", "Uncrossing"]
+__all__ = [
+    "BookRules",
+    "BookTerms",
+    "Depth",
+    "Order",
+    "OrderBook",
+    "PriceLevel",
+    "Replay",
+    "Report",
+    "Trade",
+    "Uncrossing",
+]

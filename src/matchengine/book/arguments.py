@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from enum import IntEnum
 from numbers import Integral
-from typing import Any, Final, TypedDict
+from typing import Any, Final, Literal, SupportsIndex, TypeAlias, TypedDict
 
 from matchengine.book.records import Order
 from matchengine.book.scales import Number, shown
@@ -16,17 +16,22 @@ from matchengine.venue.client.order_constants import DAY
 
 MAX_ACCOUNT: Final = 2**32 - 1
 
+TimeInForceWord: TypeAlias = Literal[
+    "gtc", "ioc", "fok", "day", "gtd", "at-the-opening", "at-the-close", "at_the_opening", "at_the_close",
+    "GTC", "IOC", "FOK", "DAY", "GTD", "AT_THE_OPENING", "AT_THE_CLOSE",
+]  # fmt: skip
+
 
 class BookTerms(TypedDict, total=False):
     """The further keywords of an order, which ``docs/reference/orders.md`` explains.  None is the same as omitted."""
 
     #: "gtc", "ioc", "fok", "day", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
-    time_in_force: int | str | None
+    time_in_force: SupportsIndex | TimeInForceWord | None
     #: The book's time at which the order ends.
-    expire_time: int | datetime | None
+    expire_time: SupportsIndex | datetime | None
     post_only: bool
     #: "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
-    self_trade: int | str | None
+    self_trade: SupportsIndex | str | None
     stop_price: Number | None
     take_profit: bool
     #: The distance of a trailing stop, such as 0.25 or "1.5%".
@@ -36,11 +41,11 @@ class BookTerms(TypedDict, total=False):
     display_quantity: Number | None
     min_quantity: Number | None
     #: "primary", "market" or "midpoint".
-    peg: int | str | None
+    peg: SupportsIndex | str | None
     peg_offset: Number | None
     floating: bool
     #: The other OCO leg: an open order of the same account, or its ``cl_ord_id``.
-    partner: Order | int | str | None
+    partner: Order[Any] | SupportsIndex | str | None
     #: For a market order, the maximum notional to trade, instead of a quantity.
     amount: Number | None
 
@@ -49,15 +54,15 @@ class BookRules(TypedDict, total=False):
     """The rules of a book, as an instrument of the exchange has them.  0 or False removes a rule."""
 
     #: "continuous", "pre-open", "opening-auction", "closing-auction", "volatility-auction", "closed" or "halted".
-    phase: int | str
+    phase: SupportsIndex | str
     pro_rata: bool
     min_share: Number
     top_order: bool
     reprice_post_only: bool
-    refresh_seed: int
+    refresh_seed: SupportsIndex
     low_price: Number
     high_price: Number
-    price_digits: int
+    price_digits: SupportsIndex
     min_quantity: Number
     max_quantity: Number
     min_amount: Number
@@ -68,13 +73,13 @@ class BookRules(TypedDict, total=False):
     reference_price: Number
     cancel_beyond_band: bool
     #: The length of a volatility auction, in the book's time.
-    auction_time: int
+    auction_time: SupportsIndex
     #: When each phase begins every day, in nanoseconds since midnight, UTC.
-    pre_open_at: int
-    opening_auction_at: int
-    continuous_at: int
-    closing_auction_at: int
-    closed_at: int
+    pre_open_at: SupportsIndex
+    opening_auction_at: SupportsIndex
+    continuous_at: SupportsIndex
+    closing_auction_at: SupportsIndex
+    closed_at: SupportsIndex
 
 
 def word_for(member: IntEnum) -> str:

@@ -125,7 +125,7 @@ class Commands:
         quantity_is_leaves: bool,
         lose_place: bool,
         post_only: bool | None,
-        self_trade: int | str | None,
+        self_trade: object,
     ) -> CommandRecord:
         """An amendment, which keeps all that is None."""
         flags = {

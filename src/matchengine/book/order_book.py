@@ -7,18 +7,20 @@ while it uses the engine.  Pickles name this module and hold a snapshot of the e
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final, Self, Unpack
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
 
 from msgspec import structs
 
 from matchengine.book import arguments
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
 from matchengine.book.commands import INSTRUMENT, Commands
+from matchengine.book.copies import copied
 from matchengine.book.plain_answers import NAMED_SIDES, Decoder
-from matchengine.book.records import Depth, Order, PriceLevel, Replay, Trade, Uncrossing
+from matchengine.book.records import Depth, Order, PriceLevel, Replay, Report, Trade, Uncrossing, Value
+from matchengine.book.reports import Reporter
 from matchengine.book.scales import Number, parse_scale, shared_scale, shown
 from matchengine.errors import NewerVersionError
 from matchengine.exchange import codec, layout
@@ -37,21 +39,23 @@ else:
     except ImportError:
         from matchengine.book.plain_answers import read_order
 
-_PICKLE_FORMAT: Final = 1
+#: A book with floats or reports has this format, which older versions refuse.  They still open all other books.
+_PICKLE_FORMAT: Final = 2
+_PLAIN_PICKLE_FORMAT: Final = 1
 #: The price levels of each side that a printed book shows.
 _PRINTED_LEVELS: Final = 10
 _ONE_COMMAND: Final = codec.pack_batch_header(layout.KIND_ORDERS, 1)
 _NEW: Final = int(CommandType.NEW)
 _CANCEL: Final = CommandRecord(CommandType.CANCEL)
 _LIMIT_GTC: Final = OrdType.LIMIT | TimeInForce.GTC << 4
-_UNKNOWN_ORDER: Final = Order(0, None, None, Decimal(0), Decimal(0), "rejected", "UNKNOWN_ORDER", 0, None)
 
 
-class OrderBook:
+class OrderBook(Generic[Value]):
     """The order book of one instrument, in your process.  ``docs/guides/order-book.md`` is its guide.
 
     Prices are multiples of ``tick``, and quantities of ``lot``.  Give them as ``int``, ``str``, ``Decimal``, ``float``
-    or NumPy's scalars; they come back as ``Decimal``.  ``rules`` are those of :meth:`set_rules`.
+    or NumPy's scalars; they come back as ``Decimal``, or with ``floats`` as the nearest ``float``.  With ``reports``,
+    the book keeps all that happens to orders for :meth:`take_reports`.  ``rules`` are those of :meth:`set_rules`.
 
     A malformed argument raises TypeError or ValueError.  A call that the book's state or rules forbid returns an order
     with the status ``rejected``.  Neither changes the book.  ``len(book)`` counts its open orders.  Threads may share a
@@ -67,26 +71,59 @@ class OrderBook:
         "_engine",
         "_execute",
         "_lock",
+        "_price_values",
         "_prices",
         "_quantities",
+        "_quantity_values",
+        "_reporter",
         "_time",
     )  # fmt: skip
 
-    def __init__(self, tick: Number = "0.01", lot: Number = 1, **rules: Unpack[BookRules]) -> None:
+    @overload
+    def __init__(
+        self: OrderBook[Decimal], tick: Number = ..., lot: Number = ..., *,
+        floats: Literal[False] = ..., reports: bool = ..., **rules: Unpack[BookRules],
+    ) -> None: ...  # fmt: skip
+
+    @overload
+    def __init__(
+        self: OrderBook[float], tick: Number = ..., lot: Number = ..., *,
+        floats: Literal[True], reports: bool = ..., **rules: Unpack[BookRules],
+    ) -> None: ...  # fmt: skip
+
+    @overload
+    def __init__(
+        self: OrderBook[Any], tick: Number = ..., lot: Number = ..., *,
+        floats: bool, reports: bool = ..., **rules: Unpack[BookRules],
+    ) -> None: ...  # fmt: skip
+
+    def __init__(
+        self,
+        tick: Number = "0.01",
+        lot: Number = 1,
+        *,
+        floats: bool = False,
+        reports: bool = False,
+        **rules: Unpack[BookRules],
+    ) -> None:
         prices = parse_scale("tick", tick)
         quantities = parse_scale("lot", lot)
         definition = codec.Definition(b"BOOK", prices.decimals, quantities.decimals, prices.units, quantities.units)
         engine = MatchingEngine()
         engine.execute(codec.pack_definition(definition), 0)
-        self._adopt(engine, FIRST_TEXT)
+        self._adopt(engine, FIRST_TEXT, floats=arguments.parse_flag("floats", floats))
+        self._switch_reports(is_on=arguments.parse_flag("reports", reports))
         engine.execute(self._commands.rules(rules), 0)
 
-    def _adopt(self, engine: MatchingEngine, last_unnamed: int) -> None:
+    def _adopt(self, engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> None:
         (instrument,) = engine.instruments
         self._prices = shared_scale("tick", instrument.tick_size, instrument.price_decimals)
         self._quantities = shared_scale("lot", instrument.lot_size, instrument.quantity_decimals)
         self._commands = Commands(self._prices, self._quantities)
-        self._decoder = Decoder(engine, self._prices, self._quantities, last_unnamed)
+        self._decoder = Decoder(engine, self._prices, self._quantities, last_unnamed, floats=floats)
+        self._price_values: dict[int, Value] = self._decoder.prices
+        self._quantity_values: dict[int, Value] = self._decoder.quantities
+        self._reporter: Reporter | None = None
         self._engine = engine
         self._execute = engine.order_executor()
         self._time = engine.time
@@ -96,14 +133,14 @@ class OrderBook:
 
     def limit(
         self,
-        side: int | str,
+        side: SupportsIndex | str,
         quantity: Number,
         price: Number | None = None,
         *,
-        account: int = 0,
-        cl_ord_id: int | str | None = None,
+        account: SupportsIndex = 0,
+        cl_ord_id: SupportsIndex | str | None = None,
         **terms: Unpack[BookTerms],
-    ) -> Order:
+    ) -> Order[Value]:
         """Place a limit order, or a stop-limit order if ``stop_price`` is given, and return its state and its trades.
 
         ``side`` is ``BUY`` or ``SELL``.  Only an order with a ``peg`` may omit its ``price``.  ``cl_ord_id`` is an id
@@ -125,17 +162,20 @@ class OrderBook:
             batch = pack_header_and_command(
                 _ONE_COMMAND, _NEW, direction, _LIMIT_GTC, 0, INSTRUMENT, account, 0, name, 0, ticks, lots
             )
-            return read_order(self._decoder, self._execute(batch, self._time), self._time)
+            answer = self._execute(batch, self._time)
+            if self._reporter:
+                self._reporter.add(answer, self._time)
+            return read_order(self._decoder, answer, self._time)
 
     def market(
         self,
-        side: int | str,
+        side: SupportsIndex | str,
         quantity: Number | None = None,
         *,
-        account: int = 0,
-        cl_ord_id: int | str | None = None,
+        account: SupportsIndex = 0,
+        cl_ord_id: SupportsIndex | str | None = None,
         **terms: Unpack[BookTerms],
-    ) -> Order:
+    ) -> Order[Value]:
         """Place a market order, or a stop order if ``stop_price`` is given, and return its state and its trades.
 
         Give ``quantity`` or ``amount``.  What cannot trade is cancelled.  To take part in an auction, the order needs a
@@ -146,26 +186,26 @@ class OrderBook:
     def _place(
         self,
         ord_type: OrdType,
-        side: int | str,
+        side: SupportsIndex | str,
         quantity: Number | None,
         price: Number | None,
-        account: int,
-        cl_ord_id: int | str | None,
+        account: SupportsIndex,
+        cl_ord_id: SupportsIndex | str | None,
         terms: Mapping[str, Any],
-    ) -> Order:
+    ) -> Order[Value]:
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
         with self._lock:
             oco_leg = self._oco_leg(terms.get("partner"), account)
             command = self._commands.new_order(ord_type, side, quantity, price, terms, oco_leg)
             return self._send(structs.replace(command, account=account, cl_ord_id=self._name_for(cl_ord_id)), cl_ord_id)
 
-    def _name_for(self, cl_ord_id: int | str | None) -> int:
+    def _name_for(self, cl_ord_id: SupportsIndex | str | None) -> int:
         if cl_ord_id is not None:
             return arguments.parse_client_id("cl_ord_id", cl_ord_id)
         self._decoder.last_unnamed = name = self._decoder.last_unnamed + 1
         return name
 
-    def _oco_leg(self, partner: Order | int | str | None, account: int) -> int:
+    def _oco_leg(self, partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
         if not isinstance(partner, Order):
             return 0 if partner is None else arguments.parse_client_id("partner", partner)
         if partner.account != account:
@@ -174,20 +214,25 @@ class OrderBook:
         # No order has the client id FIRST_TEXT, so the engine rejects it.
         return found.cl_ord_id if found else FIRST_TEXT
 
-    def _send(self, command: CommandRecord, new_cl_ord_id: int | str | None) -> Order:
+    def _send(self, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None) -> Order[Value]:
         if isinstance(new_cl_ord_id, str) and command.cl_ord_id >= FIRST_TEXT:
             batch = pack_batch(command.pack(), layout.KIND_TEXT_ORDERS) + pack_text(command.account, new_cl_ord_id)
             answer = self._engine.execute(batch, self._time)
         else:
             answer = self._execute(pack_batch(command.pack()), self._time)
+        if self._reporter:
+            given = command.attributes
+            self._reporter.add(answer, self._time, given.stop_price if given and not given.trail else 0)
         order = read_order(self._decoder, answer, self._time)
-        # Reports do not tell a stop price.
+        # The engine's reports do not tell a stop price.
         found = self._engine.order_by_id(order.order_id) if order.remaining else None
         if found and found.stop_price:
-            return structs.replace(order, stop_price=self._prices.values[found.stop_price])
+            return structs.replace(order, stop_price=self._price_values[found.stop_price])
         return order
 
-    def _trades_in(self, answer: bytes) -> tuple[Trade, ...]:
+    def _trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
+        if self._reporter:
+            self._reporter.add(answer, self._time)
         has_reports = len(answer) > codec.ANSWER_HEADER_BYTES
         return read_order(self._decoder, answer, self._time).trades if has_reports else ()
 
@@ -195,12 +240,12 @@ class OrderBook:
 
     def cancel(
         self,
-        order: Order | None = None,
+        order: Order[Any] | None = None,
         *,
-        order_id: int | None = None,
-        cl_ord_id: int | str | None = None,
-        account: int = 0,
-    ) -> Order:
+        order_id: SupportsIndex | None = None,
+        cl_ord_id: SupportsIndex | str | None = None,
+        account: SupportsIndex = 0,
+    ) -> Order[Value]:
         """Cancel an order, which is named as for :meth:`order`, and return its state.
 
         If the order is not open, the status is ``rejected``, and the reason ``UNKNOWN_ORDER``.
@@ -210,13 +255,13 @@ class OrderBook:
 
     def reduce(
         self,
-        order: Order | None = None,
+        order: Order[Any] | None = None,
         *,
         quantity: Number,
-        order_id: int | None = None,
-        cl_ord_id: int | str | None = None,
-        account: int = 0,
-    ) -> Order:
+        order_id: SupportsIndex | None = None,
+        cl_ord_id: SupportsIndex | str | None = None,
+        account: SupportsIndex = 0,
+    ) -> Order[Value]:
         """Take ``quantity`` off an open order, which keeps its place in the queue, and return its state."""
         command = CommandRecord(CommandType.REDUCE, quantity=self._quantities.count("quantity", quantity))
         with self._lock:
@@ -224,20 +269,20 @@ class OrderBook:
 
     def replace(
         self,
-        order: Order | None = None,
+        order: Order[Any] | None = None,
         *,
         quantity: Number | None = None,
         price: Number | None = None,
         stop_price: Number | None = None,
-        new_cl_ord_id: int | str | None = None,
+        new_cl_ord_id: SupportsIndex | str | None = None,
         quantity_is_leaves: bool = False,
         lose_place: bool = False,
         post_only: bool | None = None,
-        self_trade: int | str | None = None,
-        order_id: int | None = None,
-        cl_ord_id: int | str | None = None,
-        account: int = 0,
-    ) -> Order:
+        self_trade: SupportsIndex | str | None = None,
+        order_id: SupportsIndex | None = None,
+        cl_ord_id: SupportsIndex | str | None = None,
+        account: SupportsIndex = 0,
+    ) -> Order[Value]:
         """Amend an open order, and return its state and its trades.  Omitted values and its ``order_id`` stay.
 
         ``quantity`` is the new total including fills, or with ``quantity_is_leaves`` what remains.  The order goes to
@@ -257,7 +302,9 @@ class OrderBook:
         with self._lock:
             return self._amend(self._find(order, order_id, cl_ord_id, account), command, new_cl_ord_id)
 
-    def cancel_all(self, *, account: int, side: int | str | None = None) -> tuple[Trade, ...]:
+    def cancel_all(
+        self, *, account: SupportsIndex, side: SupportsIndex | str | None = None
+    ) -> tuple[Trade[Value], ...]:
         """Cancel an account's orders, optionally on one side.  Return the trades of floating pegs that then meet."""
         command = CommandRecord(
             CommandType.CANCEL_ALL,
@@ -267,9 +314,12 @@ class OrderBook:
         with self._lock:
             return self._trades_in(self._execute(pack_batch(command.pack()), self._time))
 
-    def _amend(self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: int | str | None = None) -> Order:
+    def _amend(
+        self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None = None
+    ) -> Order[Value]:
         if found is None:
-            return _UNKNOWN_ORDER
+            nothing = self._quantity_values[0]
+            return Order(0, None, None, nothing, nothing, "rejected", "UNKNOWN_ORDER", 0, None)
         command = structs.replace(command, account=found.account, orig_cl_ord_id=found.cl_ord_id)
         return self._send(command, new_cl_ord_id)
 
@@ -291,13 +341,13 @@ class OrderBook:
 
     # --- rules, time and replays -----------------------------------------------------------
 
-    def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade, ...]:
+    def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade[Value], ...]:
         """Change these rules, and return the trades that follow, as when a new ``phase`` ends an auction."""
         batch = self._commands.rules(rules)
         with self._lock:
             return self._trades_in(self._engine.execute(batch, self._time))
 
-    def advance_to(self, time: int | datetime) -> tuple[Trade, ...]:
+    def advance_to(self, time: SupportsIndex | datetime) -> tuple[Trade[Value], ...]:
         """Move the clock forward, end what is due, and return the trades that follow, as at the end of an auction.
 
         The time is a whole number in any unit, or a datetime with a time zone, which becomes nanoseconds since the
@@ -322,35 +372,66 @@ class OrderBook:
         account: Any = 0,
         cl_ord_id: Any = None,
         time_in_force: Any = None,
+        levels: SupportsIndex | None = None,
+        until: Any = None,
+        ignore: Collection[str] = (),
+        **columns: Any,
     ) -> Replay:
-        """Execute many rows in their order, and return the trades as columns.  This needs NumPy.
+        """Execute the rows of a table in their order, and return the trades as columns.  This needs NumPy.
 
-        Each argument is a list, an array or a data frame's column, or one value for all rows.  A row's ``action`` names
-        a method: "limit", "market", "cancel", "reduce" or "replace".  The last three find their order by ``account``
-        and a numeric ``cl_ord_id``, and "replace" needs both quantity and price.  Cells that an action does not use are
-        ignored.  The clock advances to each row's ``time``.  If any cell is malformed, no row is executed.
+        The first argument is a table of pandas, Polars or Arrow, a dict of columns, or the ``rest`` of a replay.
+        Columns can also be given as arguments, each as a list, an array or one value for all rows.
+
+        A row's ``action`` names a method: "limit", "market", "cancel", "reduce" or "replace".  "new" is a limit order
+        if it has a price or a peg, and otherwise a market order.  The other columns are the method's keywords, and an
+        empty cell is an omitted keyword.  An order is found by its ``account`` and ``cl_ord_id``.  Cells that an action
+        does not use are ignored.  The clock advances to each row's ``time``, which may also be a timedelta since 0.
+
+        With ``levels``, the result has that many price levels after each row.  With ``until``, only the rows up to and
+        including that time are executed, and the clock advances to it.  Unless listed in ``ignore``, an unknown column
+        causes a warning, or an error if it might change an order.  If any cell is malformed, no row is executed.
         """
         from matchengine.book import replays  # noqa: PLC0415 - NumPy is optional
 
-        columns = {"side": side, "quantity": quantity, "price": price, "action": action, "time": time}
-        columns |= {"account": account, "cl_ord_id": cl_ord_id, "time_in_force": time_in_force}
+        columns |= {"quantity": quantity, "price": price, "time": time, "cl_ord_id": cl_ord_id}
+        columns["time_in_force"] = time_in_force
+        # A default must not collide with the table's own column.
+        if not (isinstance(action, str) and action == "limit"):
+            columns["action"] = action
+        if not (isinstance(account, int) and account == 0):
+            columns["account"] = account
         with self._lock:
+            replayer = replays.Replayer(self._engine, self._prices, self._quantities, self._decoder, self._reporter)
             try:
-                return replays.replay(columns, self._engine, self._prices, self._quantities, self._decoder)
+                return replayer.replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
                 self._time = self._engine.time
+
+    # --- reports ---------------------------------------------------------------------------
+
+    def take_reports(self) -> list[Report[Value]]:
+        """Return all that has happened to orders since the last such call, the oldest first, and forget it.
+
+        Raises RuntimeError unless the book has ``reports=True``.
+        """
+        with self._lock:
+            if self._reporter is None:
+                raise RuntimeError(
+                    "take_reports: this book keeps none; use OrderBook(reports=True) or copy(reports=True)"
+                )
+            return self._reporter.take()
 
     # --- queries ---------------------------------------------------------------------------
 
     @property
-    def tick(self) -> Decimal:
+    def tick(self) -> Value:
         """The step of prices."""
-        return self._prices.values[1]
+        return self._price_values[1]
 
     @property
-    def lot(self) -> Decimal:
+    def lot(self) -> Value:
         """The step of quantities."""
-        return self._quantities.values[1]
+        return self._quantity_values[1]
 
     @property
     def time(self) -> int:
@@ -364,63 +445,77 @@ class OrderBook:
             return arguments.word_for(Phase(self._engine.rule(INSTRUMENT, Rule.PHASE)))
 
     @property
-    def best_bid(self) -> Decimal | None:
+    def best_bid(self) -> Value | None:
         """The highest displayed price of a buyer, or None."""
         bid, _ = self._best_ticks()
-        return self._prices.values[bid] if bid else None
+        return self._price_values[bid] if bid else None
 
     @property
-    def best_ask(self) -> Decimal | None:
+    def best_ask(self) -> Value | None:
         """The lowest displayed price of a seller, or None."""
         _, ask = self._best_ticks()
-        return self._prices.values[ask] if ask else None
+        return self._price_values[ask] if ask else None
 
     @property
-    def spread(self) -> Decimal | None:
+    def spread(self) -> Value | None:
         """The best ask minus the best bid; None if a side is empty."""
         bid, ask = self._best_ticks()
-        return self._prices.values[ask - bid] if bid and ask else None
+        return self._price_values[ask - bid] if bid and ask else None
 
     @property
-    def midpoint(self) -> Decimal | None:
+    def midpoint(self) -> Value | None:
         """The mean of the best bid and ask, which may lie between two ticks; None if a side is empty."""
         bid, ask = self._best_ticks()
         half_ticks = shared_scale("half tick", 5 * self._prices.units, self._prices.decimals + 1)
-        return half_ticks.values[bid + ask] if bid and ask else None
+        values: dict[int, Value] = half_ticks.results(floats=self._decoder.has_floats)
+        return values[bid + ask] if bid and ask else None
 
     @property
-    def last_price(self) -> Decimal | None:
+    def last_price(self) -> Value | None:
         """The price of the last trade, or None."""
         with self._lock:
             ticks = self._engine.last_price(INSTRUMENT)
-        return self._prices.values[ticks] if ticks else None
+        return self._price_values[ticks] if ticks else None
 
     def _best_ticks(self) -> tuple[int, int]:
         with self._lock:
             bids, asks = self._engine.depth(INSTRUMENT, 1)
         return bids[0][0] if bids else 0, asks[0][0] if asks else 0
 
-    def depth(self, levels: int | None = None) -> Depth:
+    def depth(self, levels: SupportsIndex | None = None) -> Depth[Value]:
         """Return the best ``levels`` prices of each side, or all, with what is displayed there."""
         most = MAX_INT64 if levels is None else parse_whole("levels", levels, lowest=1)
         with self._lock:
             bids, asks = self._engine.depth(INSTRUMENT, most)
         return Depth(self._price_levels(BUY, bids), self._price_levels(SELL, asks))
 
-    def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel]:
+    def depth_arrays(self, levels: SupportsIndex) -> dict[str, Any]:
+        """Return the best ``levels`` prices of each side as NumPy arrays of that length, the best first.
+
+        The keys are ``bid_price``, ``bid_quantity``, ``bid_orders``, and the same for ``ask``.  Prices and quantities
+        are the nearest floats.  Where a side has no further price level, the price is NaN, and the others are 0.
+        """
+        from matchengine.book.depth_arrays import empty_depth, write_depth  # noqa: PLC0415 - NumPy is optional
+
+        depth = empty_depth(1, levels)
+        with self._lock:
+            write_depth(depth, 0, self._engine, self._prices, self._quantities)
+        return {name: array[0] for name, array in depth.items()}
+
+    def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Value]]:
         return [
-            PriceLevel(side, self._prices.values[ticks], self._quantities.values[lots], orders)
+            PriceLevel(side, self._price_values[ticks], self._quantity_values[lots], orders)
             for ticks, lots, orders in levels
         ]
 
     def order(
         self,
-        order: Order | None = None,
+        order: Order[Any] | None = None,
         *,
-        order_id: int | None = None,
-        cl_ord_id: int | str | None = None,
-        account: int = 0,
-    ) -> Order | None:
+        order_id: SupportsIndex | None = None,
+        cl_ord_id: SupportsIndex | str | None = None,
+        account: SupportsIndex = 0,
+    ) -> Order[Value] | None:
         """Return an order's present state, or None if it is not open.  The book forgets the orders that have ended.
 
         Name it by what an earlier call has returned, by its ``order_id``, or by its ``cl_ord_id`` and ``account``.
@@ -429,29 +524,49 @@ class OrderBook:
             found = self._find(order, order_id, cl_ord_id, account)
             return None if found is None else self._decoder.open_order(found)
 
-    def orders_at(self, side: int | str, price: Number) -> list[Order]:
-        """Return the displayed orders at a price, from the front of the queue to its back."""
+    def ahead(
+        self,
+        order: Order[Any] | None = None,
+        *,
+        order_id: SupportsIndex | None = None,
+        cl_ord_id: SupportsIndex | str | None = None,
+        account: SupportsIndex = 0,
+    ) -> Value | None:
+        """Return the quantity that is before an order in the queue of its price.  Name the order as for :meth:`order`.
+
+        An iceberg counts with what it shows, because its next part queues at the back.  The result is None for an order
+        that is in no such queue: one that has ended, an untriggered stop, a floating peg, or a market order.
+        """
+        with self._lock:
+            found = self._find(order, order_id, cl_ord_id, account)
+            lots = None if found is None else self._engine.quantity_ahead(found)
+        return None if lots is None else self._quantity_values[lots]
+
+    def orders_at(self, side: SupportsIndex | str | None, price: Number | None) -> list[Order[Value]]:
+        """Return the displayed orders at a price, from the front of the queue to its back.  The price None has none."""
+        if price is None:
+            return []
         direction = parse_choice("side", side, SIDES)
         ticks = self._prices.count("price", price)
         with self._lock:
             return [*map(self._decoder.open_order, self._engine.orders_at(INSTRUMENT, direction, ticks))]
 
-    def open_orders(self, *, account: int) -> list[Order]:
+    def open_orders(self, *, account: SupportsIndex) -> list[Order[Value]]:
         """Return an account's open orders, also its stops and hidden ones, the oldest first."""
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
         with self._lock:
             return [*map(self._decoder.open_order, self._engine.open_orders(account))]
 
-    def uncrossing(self) -> Uncrossing | None:
+    def uncrossing(self) -> Uncrossing[Value] | None:
         """Return what an auction would trade if it ended now, or None if nothing would."""
         with self._lock:
             result = self._engine.auction_result(INSTRUMENT)
         if not result.quantity:
             return None
         return Uncrossing(
-            price=self._prices.values[result.price],
-            quantity=self._quantities.values[result.quantity],
-            surplus=self._quantities.values[result.surplus],
+            price=self._price_values[result.price],
+            quantity=self._quantity_values[result.quantity],
+            surplus=self._quantity_values[result.surplus],
             surplus_side=NAMED_SIDES[result.surplus_side],
         )
 
@@ -468,25 +583,61 @@ class OrderBook:
 
     # --- copies ----------------------------------------------------------------------------
 
-    def copy(self) -> Self:
-        """Return an independent book with the same orders, rules, time and next ids."""
-        twin = type(self).__new__(type(self))
-        twin.__setstate__(self.__getstate__())
+    def copy(self, *, reports: bool | None = None) -> Self:
+        """Return an independent book with the same orders, rules, time, next ids and untaken reports.
+
+        ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are copied deeply.
+        What cannot be copied, such as a file or a lock, is shared.
+        """
+        twin = self._twin({})
+        if reports is not None:
+            twin._switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001 - it is a book too
+        return twin
+
+    def _switch_reports(self, *, is_on: bool) -> None:
+        if not is_on:
+            self._reporter = None
+        elif self._reporter is None:
+            self._reporter = Reporter(self._engine, self._decoder)
+            self._reporter.find_stops()
+
+    def __copy__(self) -> Self:
+        return self._twin({})
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
+        return self._twin(memo)
+
+    def _twin(self, memo: dict[int, Any]) -> Self:
+        twin = memo[id(self)] = type(self).__new__(type(self))
+        _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
+        added_slots = {name: value for name, value in slots.items() if name not in OrderBook.__slots__}
+        state, added_slots = copied((self.__getstate__(), added_slots), memo)
+        for name, value in added_slots.items():
+            object.__setattr__(twin, name, value)
+        twin.__setstate__(state)
         return twin
 
     def __getstate__(self) -> dict[str, Any]:
         with self._lock:
-            return {
-                "format": _PICKLE_FORMAT,
+            state = {
+                "format": _PLAIN_PICKLE_FORMAT,
                 "snapshot": [*self._engine.snapshot()],
                 "last_unnamed": self._decoder.last_unnamed,
                 "attributes": vars(self),
             }
+            if self._decoder.has_floats:
+                state |= {"format": _PICKLE_FORMAT, "floats": True}
+            if self._reporter:
+                state |= {"format": _PICKLE_FORMAT, "reporter": self._reporter.state()}
+            return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         if state["format"] > _PICKLE_FORMAT:
             raise NewerVersionError(f"order book: format {state['format']} is newer than {_PICKLE_FORMAT}; upgrade")
         engine = MatchingEngine()
         engine.restore(state["snapshot"])
-        self._adopt(engine, state["last_unnamed"])
+        self._adopt(engine, state["last_unnamed"], floats=state.get("floats", False))
+        if "reporter" in state:
+            self._reporter = Reporter(engine, self._decoder)
+            self._reporter.restore(state["reporter"])
         vars(self).update(state["attributes"])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from matchengine.book.arguments import word_for
 from matchengine.book.records import Order, Status, Trade
@@ -23,10 +23,13 @@ REASON_NAMES: Final = {int(each): each.name if each else None for each in Reason
 class Decoder:
     """Knows what the numbers of one engine mean to the caller."""
 
-    def __init__(self, engine: MatchingEngine, prices: Scale, quantities: Scale, last_unnamed: int) -> None:
+    def __init__(
+        self, engine: MatchingEngine, prices: Scale, quantities: Scale, last_unnamed: int, *, floats: bool
+    ) -> None:
         self._engine = engine
-        self.prices = prices.values
-        self.quantities = quantities.values
+        self.has_floats = floats
+        self.prices = prices.results(floats=floats)
+        self.quantities = quantities.results(floats=floats)
         #: The engine needs a client id for each order.  Those without one get the numbers after FIRST_TEXT, up to this.
         self.last_unnamed = last_unnamed
 
@@ -34,7 +37,7 @@ class Decoder:
         """The id that the caller has given an order, if any."""
         return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
 
-    def open_order(self, order: OpenOrder) -> Order:
+    def open_order(self, order: OpenOrder) -> Order[Any]:
         """An order as a query finds it."""
         return Order(
             order_id=order.order_id,
@@ -50,7 +53,7 @@ class Decoder:
         )
 
 
-def read_order(decoder: Decoder, answer: bytes, time: int) -> Order:
+def read_order(decoder: Decoder, answer: bytes, time: int) -> Order[Any]:
     """The last state of the order that the first report is about, with all trades of the answer."""
     reports = list(unpack_answer(answer))
     own = next(each for each in reversed(reports) if each.order_id == reports[0].order_id)
@@ -66,11 +69,12 @@ def read_order(decoder: Decoder, answer: bytes, time: int) -> Order:
         reason=REASON_NAMES[own.reason],
         account=own.account,
         cl_ord_id=decoder.client_id(own.account, own.cl_ord_id),
-        trades=tuple(_trade(decoder, taker, maker, time) for taker, maker in pairs),
+        trades=tuple(read_trade(decoder, taker, maker, time) for taker, maker in pairs),
     )
 
 
-def _trade(decoder: Decoder, taker: ReportRecord, maker: ReportRecord, time: int) -> Trade:
+def read_trade(decoder: Decoder, taker: ReportRecord, maker: ReportRecord, time: int) -> Trade[Any]:
+    """The trade of two fills."""
     return Trade(
         trade_id=taker.trade_id,
         time=time,

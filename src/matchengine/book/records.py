@@ -3,16 +3,33 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
 from matchengine.venue.client.order_constants import BUY, SELL
 
 Status: TypeAlias = Literal["new", "partially-filled", "filled", "canceled", "expired", "rejected"]
+ReportType: TypeAlias = Literal[
+    "new", "trade", "canceled", "expired", "replaced", "restated", "triggered", "rejected", "cancel-rejected"
+]
+
+# The type of prices and quantities: Decimal, or float in a book with ``floats=True``.
+if TYPE_CHECKING:
+    import typing_extensions
+
+    Value = typing_extensions.TypeVar("Value", default=Decimal, covariant=True)  # noqa: PLC0105 - the manual shows it
+else:
+    # Python 3.11 has no default.  msgspec decodes a plain ``Order`` by the bound.
+    Value = TypeVar("Value", bound=Decimal)
 
 
-class Trade(NamedTuple):
+def _text(value: object) -> str:
+    """A price or a quantity with its own digits, and without an exponent."""
+    return f"{Decimal(str(value)):f}"
+
+
+class Trade(NamedTuple, Generic[Value]):
     """A trade between an incoming order, the taker, and a resting one, the maker.  ``time`` is that of the book.
 
     An auction has no taker, so ``taker_side`` is None, and the buyer stands in the taker's place.  Read the fields by
@@ -21,8 +38,8 @@ class Trade(NamedTuple):
 
     trade_id: int
     time: int
-    price: Decimal
-    quantity: Decimal
+    price: Value
+    quantity: Value
     taker_side: int | None
     taker_order_id: int
     maker_order_id: int
@@ -44,10 +61,10 @@ class Trade(NamedTuple):
     def __repr__(self) -> str:
         verb = "sells to" if self.taker_side == SELL else "buys from"
         orders = f"order {self.taker_order_id} {verb} order {self.maker_order_id}"
-        return f"<Trade {self.trade_id}: {self.quantity:f} at {self.price:f}, {orders}>"
+        return f"<Trade {self.trade_id}: {_text(self.quantity)} at {_text(self.price)}, {orders}>"
 
 
-class Order(msgspec.Struct, frozen=True, gc=False):
+class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
     """An order's state at the end of a call, and all trades of that call, also those of the stops that it triggered.
 
     The status ``rejected`` means that the call has changed nothing.  ``reason`` says why, or why the book has ended the
@@ -57,70 +74,93 @@ class Order(msgspec.Struct, frozen=True, gc=False):
 
     order_id: int
     side: int | None
-    price: Decimal | None
-    filled: Decimal
-    remaining: Decimal
+    price: Value | None
+    filled: Value
+    remaining: Value
     status: Status
     reason: str | None
     account: int
     cl_ord_id: int | str | None
-    trades: tuple[Trade, ...] = ()
-    stop_price: Decimal | None = None
+    trades: tuple[Trade[Value], ...] = ()
+    stop_price: Value | None = None
 
     @property
     def is_open(self) -> bool:
         """Whether the order could still trade at the end of the call."""
-        return self.remaining > 0
+        return bool(self.remaining)
+
+    @property
+    def own_trades(self) -> tuple[Trade[Value], ...]:
+        """Those of ``trades`` in which this order took part."""
+        return tuple(each for each in self.trades if self.order_id in (each.taker_order_id, each.maker_order_id))
 
     def __repr__(self) -> str:
         status = f"{self.status} ({self.reason})" if self.reason else self.status
         if not self.order_id:
             return f"<Order {status}>"
-        price = "market" if self.price is None else f"{self.price:f}"
-        stop = "" if self.stop_price is None else f", stop {self.stop_price:f}"
-        quantities = f"{self.filled:f} filled, {self.remaining:f} remaining"
+        price = "market" if self.price is None else _text(self.price)
+        stop = "" if self.stop_price is None else f", stop {_text(self.stop_price)}"
+        quantities = f"{_text(self.filled)} filled, {_text(self.remaining)} remaining"
         return f"<Order {self.order_id}: {self.side!r} at {price}{stop}, {status}, {quantities}>"
 
 
-class PriceLevel(NamedTuple):
+class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
+    """One thing that has happened to an order, as in an execution report of FIX.
+
+    ``order`` is the order's state just after it, without ``trades``.  ``trade`` is the trade of a fill, of which each
+    side gets a report.  ``time`` is that of the book.  ``reason`` says why the book has acted or refused, also if the
+    order stays open.  The type "restated" means that the book has lowered the quantity, or moved a trailing stop.
+    """
+
+    order: Order[Value]
+    type: ReportType
+    trade: Trade[Value] | None
+    time: int
+    reason: str | None
+
+    def __repr__(self) -> str:
+        return f"<Report at {self.time}: {self.type}, {self.order!r}>"
+
+
+class PriceLevel(NamedTuple, Generic[Value]):
     """The displayed ``quantity`` at a price, and the number of its ``orders``."""
 
     side: int
-    price: Decimal
-    quantity: Decimal
+    price: Value
+    quantity: Value
     orders: int
 
     def __repr__(self) -> str:
-        return f"<{'Bid' if self.side == BUY else 'Ask'} {self.quantity:f} at {self.price:f}>"
+        return f"<{'Bid' if self.side == BUY else 'Ask'} {_text(self.quantity)} at {_text(self.price)}>"
 
 
-class Depth(NamedTuple):
+class Depth(NamedTuple, Generic[Value]):
     """The price levels of both sides, each with the best one first.  It prints as a ladder."""
 
-    bids: list[PriceLevel]
-    asks: list[PriceLevel]
+    bids: list[PriceLevel[Value]]
+    asks: list[PriceLevel[Value]]
 
     @property
-    def ladder(self) -> list[PriceLevel]:
+    def ladder(self) -> list[PriceLevel[Value]]:
         """The asks and then the bids, each from the highest price down: the rows for a data frame."""
         return [*reversed(self.asks), *self.bids]
 
     def __repr__(self) -> str:
         rows = [("bids", "price", "asks")]
         for level in self.ladder:
-            quantity = f"{level.quantity:f}"
-            price = f"{level.price:f}"
+            quantity = _text(level.quantity)
+            price = _text(level.price)
             rows.append((quantity, price, "") if level.side == BUY else ("", price, quantity))
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         return "\n".join("  ".join(map(str.rjust, row, widths)).rstrip() for row in rows)
 
 
-class Uncrossing(msgspec.Struct, frozen=True):
+class Uncrossing(msgspec.Struct, Generic[Value], frozen=True):
     """What an auction would trade now.  At that price, ``surplus`` would be left over on the ``surplus_side``."""
 
-    price: Decimal
-    quantity: Decimal
-    surplus: Decimal
+    price: Value
+    quantity: Value
+    surplus: Value
     surplus_side: int | None
 
 
@@ -129,14 +169,45 @@ class Replay(msgspec.Struct, frozen=True, eq=False):
 
     ``trades`` has a NumPy array for each attribute of :class:`Trade`, and the ``row`` that caused the trade.  Its
     ``price`` and ``quantity`` are the nearest floats, and ``ticks`` and ``lots`` the exact numbers.  A side or a client
-    id that is None, or a text, is 0 there.  ``order_ids`` has the id of each row's new order, or 0.  ``rejections`` has
-    the reason for each row that was rejected.
+    id that is None, or a text, is 0 there; but if the table has text ids, all client ids are texts, and None is "".
+    If the table has the column ``message``, so do the trades.  A trade that follows from the last step of the clock to
+    ``until`` has the number of the next row, and no message.
+
+    ``order_ids`` has the id of each row's new order, or 0.  ``rejections`` has the reason for each row that was
+    rejected.  Rows count from 0 in each replay, whatever index the table has.
     """
 
     trades: dict[str, Any]
     order_ids: Any
     rejections: dict[int, str]
+    #: With ``levels``, the arrays of :meth:`OrderBook.depth_arrays` after each row, of the shape (rows, levels).
+    depth: Any = None
+    #: The book's time at each row.
+    times: Any = None
+    #: The table's column ``message``, if it has one.
+    messages: Any = None
+    #: How many recorded executions the matching could not explain: the sum of the table's column ``unexplained``.
+    unexplained: int = 0
+    #: With ``until``, the later rows, to pass to the next replay.  ``len`` counts them.
+    rest: Any = None
+
+    def depth_by_message(self) -> dict[str, Any]:
+        """Return ``depth`` after the last row of each message, and the arrays ``message`` and ``time``.
+
+        A message without a row, which has not changed the book, is left out.  Raises ValueError if the replay had no
+        ``levels``, or the table no column ``message``.
+        """
+        if self.depth is None or self.messages is None:
+            raise ValueError("depth_by_message: it needs a replay with levels=, of a table with the column message")
+        import numpy as np  # noqa: PLC0415 - NumPy is optional
+
+        is_last = np.ones(len(self.messages), bool)
+        is_last[:-1] = self.messages[:-1] != self.messages[1:]
+        columns = {"message": self.messages, "time": self.times, **self.depth}
+        return {name: array[is_last] for name, array in columns.items()}
 
     def __repr__(self) -> str:
         counts = f"trades: {len(self.trades['row']):,}, rejections: {len(self.rejections):,}"
+        if self.unexplained:
+            counts += f", unexplained executions: {self.unexplained:,}"
         return f"<Replay of {len(self.order_ids):,} rows; {counts}>"

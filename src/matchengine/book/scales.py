@@ -1,4 +1,4 @@
-"""A caller's numbers as whole ticks or lots, and back as exact decimals.
+"""A caller's numbers as whole ticks or lots, and back as exact decimals or the nearest floats.
 
 Rules of this file.  Nothing is rounded but the error of binary floats.  No result depends on the decimal context.
 """
@@ -56,6 +56,12 @@ class Scale:
         #: By type and value, because True equals 1.  Its errors do not name the field; those of :meth:`count` do.
         self.counts: dict[tuple[type, Any], int] = _Table(lambda key: self._count(name, key[1], 1, MAX_INT64))
         self.values: dict[int, Decimal] = _Table(self._decimal)
+        # A division of two integers rounds only once.
+        self.floats: dict[int, float] = _Table(lambda count: count * units / 10**decimals)
+
+    def results(self, *, floats: bool) -> dict[int, Any]:
+        """What a caller gets for each number of steps."""
+        return self.floats if floats else self.values
 
     def _decimal(self, count: int) -> Decimal:
         return Decimal(format_rare_units(count * self.units, self.decimals))

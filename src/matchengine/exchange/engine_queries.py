@@ -124,6 +124,20 @@ class EngineQueries:
         order_ids = self._books.order_ids_at(self._known(instrument), side, price)
         return [*filter(None, map(self.order_by_id, order_ids))]
 
+    def quantity_ahead(self, order: OpenOrder) -> int | None:
+        """What is displayed before an open order in the queue of its price; None if the order is not displayed."""
+        order_ids = self._books.order_ids_at(order.instrument, order.side, order.price) if order.price else []
+        if order.order_id not in order_ids:
+            return None
+        place = order_ids.index(order.order_id)
+        if not place:
+            return 0
+        # The books list a queue only behind one of its orders, so the rest of it is taken from the total.
+        total, _ = self._books.price_level(order.instrument, order.side, order.price)
+        rest = self._books.queue(order.instrument, order.side, order_ids[place - 1], len(order_ids) - place)
+        shown: list[int] = [quantity for *_, quantity, _trade_id in layout.BOOK_UPDATE.iter_unpack(rest)]
+        return total - sum(shown)
+
     def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
         """The ``most`` orders of a side that trade first, in this order.
 

@@ -1,0 +1,116 @@
+"""Turns the engine's answers into reports, and keeps those until the caller takes them.
+
+Rules of this file.  The last report about an open order has the state that a query finds.  The engine's reports have no
+stop price, and it moves a trailing stop without one.  So the reporter must get the answer of each command before the
+engine executes the next command, and asks for what is missing.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, cast
+
+from matchengine.book.arguments import word_for
+from matchengine.book.plain_answers import NAMED_SIDES, REASON_NAMES, STATUSES, Decoder, read_trade
+from matchengine.book.records import Order, Report, ReportType
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, ReportRecord, unpack_reports
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import ExecType
+
+_TYPES: Final = {int(each): cast("ReportType", word_for(each)) for each in ExecType}
+_SETS_STOP: Final = frozenset({ExecType.NEW, ExecType.REPLACED})
+
+
+class Reporter:
+    """Makes the reports of one engine."""
+
+    def __init__(self, engine: MatchingEngine, decoder: Decoder) -> None:
+        self._engine = engine
+        self._decoder = decoder
+        self._reports: list[Report[Any]] = []
+        #: The ticks of each untriggered stop as last reported, by its order id.
+        self._stops: dict[int, int] = {}
+        #: The ids of those that trail.
+        self._trailing: set[int] = set()
+
+    def add(self, answer: bytes, time: int, stop: int = 0) -> None:
+        """Report the answer to one command, or the joined notices of one step of the clock, which may be empty.
+
+        ``stop`` is the command's stop price in ticks: the engine has forgotten it if the stop was triggered at once.
+        """
+        records = [*filter(_is_about_order, unpack_reports(answer[ANSWER_HEADER_BYTES:]))]
+        fills = [each for each in records if each.exec_type == ExecType.TRADE]
+        pairs = zip(fills[0::2], fills[1::2], strict=True)
+        trades = {taker.trade_id: read_trade(self._decoder, taker, maker, time) for taker, maker in pairs}
+        for record in records:
+            if record.exec_type in _SETS_STOP:
+                self._note_stop(record.order_id, stop)
+            if record.exec_type == ExecType.TRIGGERED or not record.leaves_qty:
+                self._stops.pop(record.order_id, None)
+                self._trailing.discard(record.order_id)
+            trade = trades.get(record.trade_id)
+            reason = REASON_NAMES[record.reason]
+            self._reports.append(Report(self._order(record), _TYPES[record.exec_type], trade, time, reason))
+        if trades:
+            self._report_moved_stops(time)
+
+    def take(self) -> list[Report[Any]]:
+        """The reports since the last call, the oldest first."""
+        reports, self._reports = self._reports, []
+        return reports
+
+    def _note_stop(self, order_id: int, stated: int = 0) -> None:
+        found = self._engine.order_by_id(order_id)
+        if found and found.trail:
+            self._trailing.add(order_id)
+        if stop := (found and found.stop_price) or stated:
+            self._stops[order_id] = stop
+
+    def _order(self, record: ReportRecord) -> Order[Any]:
+        decoder = self._decoder
+        stop = self._stops.get(record.order_id)
+        # A rejected amendment has the id that it asked for, and the order keeps its own.
+        name = record.orig_cl_ord_id if record.exec_type == ExecType.CANCEL_REJECTED else record.cl_ord_id
+        return Order(
+            order_id=record.order_id,
+            side=NAMED_SIDES[record.side],
+            price=decoder.prices[record.price] if record.price else None,
+            filled=decoder.quantities[record.cum_qty],
+            remaining=decoder.quantities[record.leaves_qty],
+            status=STATUSES[record.ord_status],
+            reason=None if record.leaves_qty else REASON_NAMES[record.reason],
+            account=record.account,
+            cl_ord_id=decoder.client_id(record.account, name),
+            stop_price=decoder.prices[stop] if stop else None,
+        )
+
+    def _report_moved_stops(self, time: int) -> None:
+        for found in filter(None, map(self._engine.order_by_id, sorted(self._trailing))):
+            if found.stop_price != self._stops[found.order_id]:
+                self._stops[found.order_id] = found.stop_price
+                self._reports.append(Report(self._decoder.open_order(found), "restated", None, time, None))
+
+    def find_stops(self) -> None:
+        """Learn the stops of an engine that had orders before it had a reporter."""
+        missing, order_id, _ = self._engine.totals()
+        # The engine lists orders only by account, and does not list its accounts.
+        while missing:
+            if self._engine.order_by_id(order_id):
+                self._note_stop(order_id)
+                missing -= 1
+            order_id -= 1
+
+    def state(self) -> dict[str, Any]:
+        """What a pickle keeps.  It names no class that is newer than the format, whose check has the clearer error."""
+        reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self._reports]
+        return {"reports": reports, "stops": [*self._stops]}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Continue from a :meth:`state`."""
+        self._reports = [Report(*fields) for fields in state["reports"]]
+        for order_id in state["stops"]:
+            self._note_stop(order_id)
+
+
+def _is_about_order(record: ReportRecord) -> bool:
+    """The summary of a mass cancel is about no order, and nor is the rejection of an amendment that has found none."""
+    return bool(record.order_id) or record.exec_type == ExecType.REJECTED
