@@ -10,8 +10,9 @@ from matchengine.errors import InputError
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.types import MAX_INT64
-from matchengine.readers.table_reader import CellParser, TableReader, is_remark, optional
+from matchengine.readers.table_reader import CellParser, TableReader, optional
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.util.column_names import is_remark
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import LimitsChange
 from matchengine.venue.server.accounts import pack_limits

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Collection, Mapping
 from decimal import Decimal
 from os import PathLike
@@ -9,27 +10,33 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from matchengine.data.tables import DIGITS, column_table, decimals, joined
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.readers.files import read_recording
+from matchengine.readers.recordings.databento import is_databento, load_databento
 from matchengine.readers.recordings.flash import is_flash, load_flash
-from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.lobster import load_lobster, load_lobster_files
+from matchengine.readers.recordings.lobster_files import find_pair, is_lobster_name
 from matchengine.readers.recordings.order_file import (
     ATTRIBUTES,
     COLUMNS,
     DECIMALS,
+    ORIGINS,
+    REPLACE_TERMS,
     command_of,
     contradiction,
     read_orders,
 )
-from matchengine.readers.table_reader import leave_out
+from matchengine.readers.recordings.workload import Origins, ReplayWorkload
+from matchengine.readers.table_reader import mentions
+from matchengine.util.column_names import leave_out
 from matchengine.util.user_files import expand_home
 from matchengine.venue.client.columns import ANSWER_COLUMNS
 
 if TYPE_CHECKING:
-    from matchengine.readers.recordings.workload import ReplayWorkload
     from matchengine.sync import ExchangeClient
 
 #: Commands that are sent at once.
@@ -40,14 +47,27 @@ _ACTIONS: Final = {
     CommandType.REDUCE: "reduce",
     CommandType.REPLACE: "replace",
 }
+#: Of the columns that have neither text, decimals nor ids.
+_TYPES: Final = {
+    "account": pa.uint32(),
+    "take_profit": pa.bool_(),
+    "time": pa.int64(),
+    "message": pa.uint64(),
+    "unexplained": pa.int64(),
+}
 
 
 def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
     """Read a recording of orders, and return a table with one row per command.
 
-    ``path`` is a directory with one day of LOBSTER data, a CSV file with this table's columns, or a recording in the
-    format of ``matchengine replay --format flash``.  Recorded order ids are increased by one, because 0 is not a valid
-    id.  A ``replace`` changes an order's price and open quantity, and moves it to the back of the queue.
+    ``path`` is a day of LOBSTER data (its directory, or one of its two files), Databento's order-by-order CSV file, a
+    CSV file with this table's columns, or a recording in the format of ``matchengine replay --format flash``.  Recorded
+    order ids are increased by one, because 0 is not a valid id.  A ``replace`` changes an order's price and open
+    quantity, and moves it to the back of the queue; ``quantity_is_leaves`` and ``lose_place`` say so in its row.
+
+    The table of a recording also has ``time`` in nanoseconds, if the recording has times; ``message``, the number of
+    the message that the row stands for; and ``unexplained``, the number of recorded executions for which the row has no
+    trade, because price-time matching does not explain them.
 
     ``cl_ord_id`` is a string column if a CSV file contains a non-numeric id.  The file's ``symbol``, ``account``,
     ``stop_price``, ``take_profit``, ``trail``, ``activation_price`` and ``amount`` are kept.  Unless listed in
@@ -56,13 +76,29 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
     """
     place = Path(expand_home(path))
     ignore = [ignore] if isinstance(ignore, str) else ignore
+    table = _read(place, ignore)
+    is_replace = pc.equal(table["action"], "replace")
+    for name in REPLACE_TERMS:
+        table = table.append_column(name, is_replace)
+    return table
+
+
+def _read(place: Path, ignore: Collection[str]) -> pa.Table:
     if place.is_dir():
-        return _table_of(load_lobster(place, ignore).workload)
+        day = load_lobster(place, ignore)
+        return _table_of(day.workload, day.origins)
     if ".csv" in place.suffixes:
         place.stat()  # callers expect FileNotFoundError for a missing table
     content = read_recording(place)
     if is_flash(content):
-        return _table_of(load_flash(place, content).workload)
+        flash = load_flash(place, content)
+        return _table_of(flash.workload, Origins(flash.sequences, array("q", [0]) * len(flash.sequences)))
+    if not mentions(content, "cl_ord_id"):
+        if is_databento(content):
+            return _table_of(*load_databento(place, content))
+        if is_lobster_name(place):
+            day = load_lobster_files(find_pair(place))
+            return _table_of(day.workload, day.origins)
     return pa.table({name: _array(name, values) for name, values in read_orders(place, ignore, content).items()})
 
 
@@ -80,7 +116,7 @@ def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, accoun
     return joined(tables)
 
 
-def _table_of(workload: ReplayWorkload) -> pa.Table:
+def _table_of(workload: ReplayWorkload, origins: Origins) -> pa.Table:
     places = workload.price_decimals
     rows = [
         (
@@ -102,7 +138,11 @@ def _table_of(workload: ReplayWorkload) -> pa.Table:
         pa.decimal128(DIGITS, 0),
         pa.string(),
     )
-    return pa.table([pa.array(*each) for each in zip(columns, types, strict=True)], names=COLUMNS)
+    table = pa.table([pa.array(*each) for each in zip(columns, types, strict=True)], names=COLUMNS)
+    for name, values in zip(ORIGINS, (origins.times_ns, origins.messages, origins.unexplained), strict=True):
+        if len(values) == len(table):
+            table = table.append_column(name, pa.array(values, _TYPES[name]))
+    return table
 
 
 def _array(name: str, values: list[Any]) -> pa.Array:
@@ -110,7 +150,7 @@ def _array(name: str, values: list[Any]) -> pa.Array:
         return decimals(values)
     if name == "cl_ord_id" and not (values and isinstance(values[0], str)):
         return pa.array(values, pa.uint64())
-    return pa.array(values, {"account": pa.uint32(), "take_profit": pa.bool_()}.get(name, pa.string()))
+    return pa.array(values, _TYPES.get(name, pa.string()))
 
 
 def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
@@ -122,12 +162,12 @@ def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
                         f"orders: a row has the {name} {value!r}, but they are sent with {destination[name]!r}; "
                         "filter the table, or drop the column"
                     )
-        elif name not in (*COLUMNS, *ATTRIBUTES) and column.null_count < len(column):
+        elif name not in (*COLUMNS, *ATTRIBUTES, *REPLACE_TERMS, *ORIGINS) and column.null_count < len(column):
             leave_out(name, column.drop_null()[0], "orders")
 
 
 def _check_rows(orders: pa.Table) -> None:
-    names = ("action", "side", "price", "quantity", "time_in_force", *ATTRIBUTES)
+    names = ("action", "side", "price", "quantity", "time_in_force", *ATTRIBUTES, *REPLACE_TERMS)
     # Most rows have the same values as another.
     for row in orders.group_by([name for name in names if name in orders.column_names]).aggregate([]).to_pylist():
         if problem := contradiction(row):

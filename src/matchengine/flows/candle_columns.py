@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from matchengine.flows.candle_formats import BINANCE_COLUMNS, COLUMNS, PRICES, SUMS
-from matchengine.readers.table_reader import TableReader, column_key
+from matchengine.readers.table_reader import TableReader
+from matchengine.util.column_names import column_key
 
 #: Of these names for a column, the first that the header has counts.
 _TIMES: Final = ("open_time", "timestamp", "unix", "datetime", "date", "time", "unix_timestamp", "gmt_time")

@@ -12,7 +12,6 @@ import contextlib
 import csv
 import io
 import re
-import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import cached_property
@@ -24,6 +23,7 @@ from typing import Any, Final, TypeAlias
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.readers.files import read_recording
+from matchengine.util.column_names import column_key, leave_out
 from matchengine.util.user_files import decode_text
 
 #: The value of a cell's text.  Raises ValueError with the rest of a sentence that begins with the column and the text.
@@ -31,25 +31,14 @@ CellParser: TypeAlias = Callable[[str], Any]
 
 _SEPARATORS: Final = ",;\t| "
 _MAX_TITLE_ROWS: Final = 100
-#: Columns that describe a row and cannot change it, as :func:`column_key` spells them.  The last two are from pandas.
-_REMARK: Final = re.compile(
-    r"(note|comment|remark|tag|label)s?|description|memo|text|origin|source|strategy"
-    r"|date|time|datetime|timestamp|transacttime|seq|sequence|index|row|line|unnamed0|indexlevel0"
-)
-#: Parts of the names that FIX, venues and this program have for what changes an order.  A column without a name,
-#: which is called by its number, may be anything.
-_ATTRIBUTE: Final = re.compile(
-    r"stop|trig|trail|profit|loss|peg|offset|float|display|iceberg|floor|show|visib|hidden|post|maker|reduce|execinst"
-    r"|expir|until|goodtill|valid|tif$|inforce|ioc$|fok$|aon$|partner|oco$|link|selftrade|stp|type|kind|limit|market"
-    r"|price|px$|qty|quant|size|volume|amount|notional|side|symbol|ticker|instrument|security|pair|account|ordid"
-    r"|^number\d"
-)
 _NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 #: Before the point, as in the largest number of 64 bits.
 _MAX_DIGITS: Final = 20
 _TOO_LONG: Final = f"has more than {_MAX_DIGITS} digits before the point or {MAX_DECIMALS} after it"
 _REMEMBERED: Final = 4096
+#: Room for the titles and the header of a file.
+_HEAD_BYTES: Final = 65_536
 
 
 class TableReader:
@@ -264,25 +253,9 @@ def optional(parse: CellParser) -> CellParser:
     return lambda text: parse(text) if text else None
 
 
-def column_key(name: str) -> str:
-    """What the spellings of a column's name have in common: ``cl_ord_id``, ``ClOrdID`` and ``Cl Ord Id``."""
-    return re.sub(r"[\W_]", "", name).lower()
-
-
-def is_remark(name: str) -> bool:
-    """Whether a column only describes its row."""
-    return bool(_REMARK.fullmatch(column_key(name)))
-
-
-def leave_out(name: str, value: object, table: object) -> None:
-    """Judge a column of ``table`` that has a value and is not read: ValueError if it would change an order."""
-    if _ATTRIBUTE.search(column_key(name)):
-        raise ValueError(
-            f"the column {name} is not supported, and its value {str(value)[:40]!r} might change the order; "
-            "remove the column, or list it among the columns to ignore"
-        )
-    if not is_remark(name):
-        warnings.warn(f"{table}: the column {name} is not known, and has no effect on the orders", stacklevel=1)
+def mentions(content: bytes, column: str) -> bool:
+    """Whether the beginning of a file has a column's name, in any spelling and encoding."""
+    return column_key(column) in column_key(content[:_HEAD_BYTES].decode("ascii", "ignore"))
 
 
 class _ParsedCells(dict[str, Any]):

@@ -17,7 +17,8 @@ from typing import Final
 from matchengine.errors import InputError, RefusedError
 from matchengine.gateways.web.desk.names import parse_name
 from matchengine.gateways.web.desk.profit import traded
-from matchengine.readers.table_reader import TableReader, column_key, optional
+from matchengine.readers.table_reader import TableReader, optional
+from matchengine.util.column_names import column_key
 from matchengine.util.user_files import read_bytes
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue_file.model import Roster

@@ -11,6 +11,7 @@ import re
 from array import array
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -21,9 +22,18 @@ from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.files import find_file
 from matchengine.readers.recordings.lobster_day import translate
-from matchengine.readers.recordings.lobster_files import MAX_LEVELS, find_files
-from matchengine.readers.recordings.workload import MAX_UINT64, BookRow, ReplayWorkload, cancel, new_order, reduce
-from matchengine.readers.table_reader import TableReader, column_key, one_of, optional
+from matchengine.readers.recordings.lobster_files import MAX_LEVELS, LobsterFiles, find_files, parse_seconds
+from matchengine.readers.recordings.workload import (
+    MAX_UINT64,
+    BookRow,
+    Origins,
+    ReplayWorkload,
+    cancel,
+    new_order,
+    reduce,
+)
+from matchengine.readers.table_reader import TableReader, one_of, optional
+from matchengine.util.column_names import column_key
 
 PRICE_DECIMALS: Final = 4
 
@@ -40,6 +50,7 @@ class LobsterRecording(msgspec.Struct, frozen=True):
     workload: ReplayWorkload
     sequences: array[int]
     trades: tuple[tuple[int, ...], ...]
+    origins: Origins
 
 
 def load_lobster(directory: Path, ignore: Collection[str] = ()) -> LobsterRecording:
@@ -47,13 +58,20 @@ def load_lobster(directory: Path, ignore: Collection[str] = ()) -> LobsterRecord
     if not directory.is_dir():
         raise InputError(f"{directory}: is not a directory, which the lobster format requires; unpack an archive first")
     if files := find_files(directory):
-        day = translate(files)
-        workload = ReplayWorkload(_symbol(files.messages.stem), PRICE_DECIMALS, day.commands, day.books)
-        return LobsterRecording(workload, day.sequences, day.trades)
-    sequences, commands = _load_commands(_table(directory, "commands", _COMMANDS_HEADER), ignore)
+        return load_lobster_files(files)
+    origins, commands = _load_commands(_table(directory, "commands", _COMMANDS_HEADER), ignore)
+    sequences = origins.messages
     books = tuple(_load_books(_table(directory, "book", ("seq",)), sequences))
     trades = tuple(_load_trades(_table(directory, "trades", TRADES_HEADER), sequences))
-    return LobsterRecording(ReplayWorkload(_symbol(directory.name), PRICE_DECIMALS, commands, books), sequences, trades)
+    workload = ReplayWorkload(_symbol(directory.name), PRICE_DECIMALS, commands, books)
+    return LobsterRecording(workload, sequences, trades, origins)
+
+
+def load_lobster_files(files: LobsterFiles) -> LobsterRecording:
+    """Read a day in LOBSTER's own files; raises InputError for a malformed file."""
+    day = translate(files)
+    workload = ReplayWorkload(_symbol(files.messages.stem), PRICE_DECIMALS, day.commands, day.books)
+    return LobsterRecording(workload, day.sequences, day.trades, day.origins)
 
 
 def _symbol(name: str) -> str:
@@ -71,7 +89,7 @@ def _table(directory: Path, stem: str, required: Sequence[str]) -> TableReader:
     return TableReader(path, required)
 
 
-def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[int], bytes]:
+def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[Origins, bytes]:
     columns = {
         "seq": table.integer(0, MAX_UINT64),
         "command": one_of("NEW", "REDUCE", "CANCEL", "IOC"),
@@ -79,12 +97,15 @@ def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[i
         "side": one_of(*_SIDES),
         "price": optional(table.integer(0, MAX_INT64)),
         "qty": optional(table.integer(0, MAX_INT64)),
+        "time": partial(_time_ns, table),
+        "origin": str.lower,
     }
-    sequences, commands = array("Q"), []
+    origins = Origins()
+    commands = []
     previous = -1
-    for seq, kind, order_id, side, price, quantity in table.rows(columns, ignore):
+    for seq, kind, order_id, side, price, quantity, time_ns, origin in table.rows(columns, ignore):
         previous = _rising(table, seq, previous)
-        sequences.append(seq)
+        origins.add(seq, time_ns, unexplained=int(origin == "unmatched"))
         if kind == "CANCEL":
             commands.append(cancel(order_id))
         elif not quantity:
@@ -95,7 +116,17 @@ def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[i
             raise table.error(f"{kind} needs a price above 0")
         else:
             commands.append(new_order(order_id, _SIDES[side], price, quantity, ioc=kind == "IOC"))
-    return sequences, b"".join(commands)
+    if len(origins.times_ns) < len(commands):
+        del origins.times_ns[:]
+    return origins, b"".join(commands)
+
+
+def _time_ns(table: TableReader, text: str) -> int | None:
+    """The column is optional and may have any remark, so a cell that is not in seconds is no error."""
+    try:
+        return parse_seconds(table, text)
+    except ValueError:
+        return None
 
 
 def _load_trades(table: TableReader, sequences: array[int]) -> Iterator[tuple[int, ...]]:
