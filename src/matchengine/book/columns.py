@@ -1,100 +1,272 @@
-"""Checks the columns of a replay, and converts them to the engine's numbers.
+"""Checks a column of a replay, and converts it to the engine's numbers.
 
-Rules of this file.  NumPy converts the cells that are plainly right.  Every other cell goes through the check of a
-single argument, so a column accepts the same values, and has the same errors.
+Rules of this file.  NumPy converts the numbers that are plainly right.  Every other value goes through the check of a
+single argument, once for all its cells, so a column accepts the same values, and has the same errors.  The columns of
+pandas, Polars and Arrow are known by their methods; none of these packages is imported.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import timedelta
+from decimal import Decimal
 from functools import partial
+from types import NoneType
 from typing import Any, Final, TypeAlias
 
 import numpy as np
 
-from matchengine.book.arguments import parse_choice, parse_time, parse_whole
-from matchengine.book.scales import Scale, is_near
+from matchengine.book.arguments import parse_choice, parse_client_id, parse_flag, parse_time, parse_whole
+from matchengine.book.scales import Scale, is_near, shown
 from matchengine.exchange.types import MAX_INT64
 
 Array: TypeAlias = np.ndarray[Any, Any]
+#: Takes the field for errors, and a value.
+_Parser: TypeAlias = Callable[[str, Any], int]
+#: Takes an array of numbers.  Returns the engine's numbers, and where those are plainly right.
+_Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
 
-#: Floats hold every whole number below this.
-MAX_EXACT_FLOAT: Final = 2**53
+#: The methods that find and drop empty cells in pandas, Polars and Arrow.
+_NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))
 
 
-class Columns:
-    """Each method returns a column's numbers, with 0 in the rows where ``is_used`` is False."""
+class Column:
+    """The cells that are ``given`` for ``length`` rows, or one value for all of them.
 
-    def __init__(self, given: Mapping[str, Any]) -> None:
-        self._given = given
-        self._arrays = {name: _as_array(name, column) for name, column in given.items()}
-        lengths = {name: len(array) for name, array in self._arrays.items() if array.ndim}
-        if len(set(lengths.values())) != 1:
-            raise ValueError(f"columns: their lengths are {lengths}; give one column or more, all equally long")
-        self.length = max(lengths.values())
+    The conversions return a number for each row, which is 0 if the cell is empty or ``is_used`` is False.
+    """
 
-    def has(self, name: str) -> bool:
-        """Whether the caller has given it."""
-        return self._given[name] is not None
+    def __init__(self, name: str, given: Any, length: int) -> None:
+        self.name = name
+        self._is_one_value = length_of(name, given) is None
+        #: Numbers have a value for each row, and no codes.  Otherwise a row's code is the place of its value.
+        self._codes: Array | None
+        if self._is_one_value:
+            self._values = _objects([np.asarray(given)[()]])
+            self._codes = np.broadcast_to(0, length)
+            self.is_empty: Array = np.full(length, _is_empty(self._values[0]))
+            return
+        is_null, others = _without_nulls(given, length)
+        values, codes = _encoded(others)
+        if codes is None:
+            is_empty = values != values  # noqa: PLR0124 - NaN and NaT
+            values = _spread(values, is_null, 0)
+        else:
+            is_empty = np.fromiter(map(_is_empty, values), bool, len(values))[codes]
+            codes = _spread(codes, is_null, 0)
+        self._values = values
+        self._codes = codes
+        self.is_empty = _spread(is_empty, is_null, True)
 
-    def choices(self, name: str, choices: Mapping[Any, int], is_used: Array) -> Array:
+    @property
+    def has_texts(self) -> bool:
+        """Whether any cell has a text."""
+        return self._codes is not None and any(isinstance(each, str) and each for each in self._values)
+
+    def field(self, row: int) -> str:
+        """How an error names a cell."""
+        return self.name if self._is_one_value else f"{self.name}[{row}]"
+
+    def cell(self, row: int) -> Any:
+        """A row's value, or None if the cell is empty."""
+        if self.is_empty[row]:
+            return None
+        return self._values[row if self._codes is None else self._codes[row]]
+
+    def cells(self) -> Array:
+        """The values of all rows, with None for the empty cells."""
+        if self.is_empty.all():
+            return np.full(len(self.is_empty), None)
+        cells = self._values.copy() if self._codes is None else self._values[self._codes]
+        return np.where(self.is_empty, np.array(None), cells) if self.is_empty.any() else cells
+
+    def require(self, is_needed: Array, rule: str) -> None:
+        """Raise TypeError if one of these cells is empty."""
+        if (is_missing := is_needed & self.is_empty).any():
+            row = int(is_missing.argmax())
+            raise TypeError(f"{self.name}[{row}]: there is no value, but {rule}")
+
+    def choices(self, choices: Mapping[Any, int], is_used: Array) -> Array:
         """Of words or constants."""
-        cells = self._arrays[name]
-        numbers = np.full(cells.shape, -1, np.int8)
-        for key, number in choices.items():
-            if cells.dtype.kind in ("U" if isinstance(key, str) else "iuf"):
-                numbers = np.where(cells == key, number, numbers)
-        return self._completed(name, numbers, numbers >= 0, is_used, partial(parse_choice, choices=choices))
 
-    def counts(self, name: str, scale: Scale, is_used: Array) -> Array:
+        def shortcut(cells: Array) -> tuple[Array, Array]:
+            numbers = np.full(cells.shape, -1, np.int8)
+            for key, number in choices.items():
+                if not isinstance(key, str):
+                    numbers = np.where(cells == key, number, numbers)
+            return numbers, numbers >= 0
+
+        return self._numbers(is_used, lambda field, cell: parse_choice(field, _whole(field, cell), choices), shortcut)
+
+    def counts(self, scale: Scale, is_used: Array) -> Array:
         """Of prices or quantities."""
-        cells = self._arrays[name]
-        if cells.dtype.kind not in "iuf":
-            return self._completed(name, 0, np.False_, is_used, scale.count)
-        is_float = cells.dtype.kind == "f"
-        with np.errstate(invalid="ignore", over="ignore"):
+
+        def shortcut(cells: Array) -> tuple[Array, Array]:
+            is_float = cells.dtype.kind == "f"
             steps = cells.astype(np.float64, copy=False) / scale.float_step
             whole = np.rint(steps)
             is_plain = is_near(steps, whole, float(np.finfo(cells.dtype if is_float else np.float64).eps))
-        if not is_float:
-            is_plain &= steps == whole
-        return self._completed(name, whole, is_plain & (whole > 0), is_used, scale.count)
+            if not is_float:
+                is_plain &= steps == whole
+            return whole, is_plain & (whole > 0)
 
-    def wholes(self, name: str, lowest: int, highest: int, is_used: Array) -> Array:
-        """Of ids or accounts."""
-        return self._wholes(name, lowest, highest, is_used, partial(parse_whole, lowest=lowest, highest=highest))
+        return self._numbers(is_used, scale.count, shortcut)
 
-    def times(self, name: str, is_used: Array) -> Array:
-        """Of whole numbers or datetimes.  Those of NumPy have no time zone, and count as UTC."""
-        if self._arrays[name].dtype.kind == "M":
-            self._arrays[name] = self._arrays[name].astype("datetime64[ns]").astype(np.int64)
-        return self._wholes(name, 0, MAX_INT64, is_used, parse_time)
+    def flags(self, is_used: Array) -> Array:
+        """Of True and False."""
+        return self._numbers(is_used, parse_flag, partial(_plain_wholes, lowest=0, highest=1)).astype(bool)
 
-    def _wholes(self, name: str, lowest: int, highest: int, is_used: Array, parse: Callable[[str, Any], int]) -> Array:
-        cells = self._arrays[name]
-        if cells.dtype.kind not in "iu":
-            return self._completed(name, 0, np.False_, is_used, parse)
-        return self._completed(name, cells, (cells >= lowest) & (cells <= highest), is_used, parse)
+    def wholes(self, highest: int, is_used: Array) -> Array:
+        """Of accounts or counts."""
+        shortcut = partial(_plain_wholes, lowest=0, highest=highest)
+        return self._numbers(is_used, lambda field, cell: parse_whole(field, _whole(field, cell), 0, highest), shortcut)
 
-    def _completed(
-        self, name: str, numbers: Any, is_plain: Any, is_used: Array, parse: Callable[[str, Any], int]
-    ) -> Array:
-        cells = self._arrays[name]
+    def client_ids(self, is_used: Array) -> Array:
+        """Of numbers or texts."""
+        shortcut = partial(_plain_wholes, lowest=1, highest=MAX_INT64)
+        return self._numbers(is_used, lambda field, cell: parse_client_id(field, _whole(field, cell)), shortcut)
+
+    def times(self, is_used: Array) -> Array:
+        """Of all that :func:`parse_table_time` takes."""
+        shortcut = partial(_plain_wholes, lowest=0, highest=MAX_INT64)
+        return self._numbers(is_used, parse_table_time, shortcut, kinds="iufmM").view(np.int64)
+
+    def _numbers(self, is_used: Array, parse: _Parser, shortcut: _Shortcut, kinds: str = "iuf") -> Array:
+        is_used = is_used & ~self.is_empty
         if not is_used.any():
-            return np.broadcast_to(0, self.length)
-        if not cells.ndim:
-            number = parse(name, cells[()])
-            return np.broadcast_to(number, self.length) if is_used.all() else np.where(is_used, number, 0)
-        result: Array = np.where(is_plain & is_used, numbers, 0).astype(np.int64, copy=False)
-        rows = np.flatnonzero(is_used & ~is_plain).tolist()
-        result[rows] = [parse(f"{name}[{row}]", cells[row]) for row in rows]
+            return np.zeros(len(is_used), np.uint64)
+        if self._is_one_value:
+            return is_used * np.uint64(parse(self.name, self._values[0]))
+        if self._codes is not None:
+            return self._parse_each_value(self._codes, is_used, parse)
+        numbers = np.zeros(len(is_used), np.uint64)
+        if self._values.dtype.kind in kinds:
+            with np.errstate(invalid="ignore", over="ignore"):
+                plain, is_plain = shortcut(self._values)
+            np.copyto(numbers, plain, casting="unsafe", where=is_plain & is_used)
+            is_used &= ~is_plain
+        rows = np.flatnonzero(is_used).tolist()
+        numbers[rows] = [parse(self.field(row), self._values[row]) for row in rows]
+        return numbers
+
+    def _parse_each_value(self, codes: Array, is_used: Array, parse: _Parser) -> Array:
+        rows = np.flatnonzero(is_used)
+        first_rows = np.full(len(self._values), len(codes))
+        np.minimum.at(first_rows, codes[rows], rows)
+        numbers = np.zeros(len(self._values), np.uint64)
+        for row in np.sort(first_rows[first_rows < len(codes)]).tolist():
+            numbers[codes[row]] = parse(self.field(row), self._values[codes[row]])
+        result: Array = numbers[codes] * is_used
         return result
 
 
-def _as_array(name: str, column: Any) -> Array:
+def length_of(name: str, given: Any) -> int | None:
+    """The number of a column's cells, or None for a single value."""
+    shape = getattr(given, "shape", None)
+    if shape is not None and len(shape) > 1:
+        raise ValueError(f"{name}: the shape {shape} is not that of one column; pass a table as the first argument")
+    is_one_value = shape == () or isinstance(given, str | bytes) or not hasattr(given, "__len__")
+    if isinstance(given, Mapping | set | frozenset):
+        raise TypeError(f"{name}: a {type(given).__name__} is not a column; give a list or an array")
+    return None if is_one_value else len(given)
+
+
+def parse_table_time(field: str, value: Any) -> int:
+    """As ``parse_time``, also for a timedelta since time 0, and for NumPy's datetimes, which count as UTC."""
+    if isinstance(value, timedelta):
+        # The timedeltas of pandas have nanoseconds.
+        value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
+    elif isinstance(value, np.datetime64 | np.timedelta64):
+        nanoseconds, is_plain = _plain_wholes(np.asarray(value), 0, MAX_INT64)
+        if not is_plain:
+            raise ValueError(f"{field}: {value} is not from 0 to {MAX_INT64} nanoseconds")
+        value = int(nanoseconds)
+    return parse_time(field, _whole(field, value))
+
+
+def _plain_wholes(cells: Array, lowest: int, highest: int) -> tuple[Array, Array]:
+    if cells.dtype.kind in "mM":
+        nanoseconds = cells.astype(f"{cells.dtype.kind}8[ns]")
+        numbers = nanoseconds.view(np.int64)
+        # NumPy lets a time beyond the year 2262 overflow.
+        return numbers, (nanoseconds.astype(cells.dtype) == cells) & (numbers >= lowest)
+    if cells.dtype.kind == "f":
+        highest = min(highest, _highest_exact(cells.dtype))
+        return cells, (cells == np.rint(cells)) & (cells >= lowest) & (cells <= highest)
+    return cells, (cells >= lowest) & (cells <= highest)
+
+
+def _highest_exact(dtype: Any) -> int:
+    return int(2 ** (np.finfo(dtype).nmant + 1)) - 1
+
+
+def _whole(field: str, value: Any) -> Any:
+    """The integer that a float or a decimal equals, or else the value.  An empty cell makes a column one of floats."""
+    if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
+        return int(value)
+    if not isinstance(value, float | np.floating) or not float(value).is_integer():
+        return value
+    if abs(int(value)) > _highest_exact(type(value)):
+        raise ValueError(f"{field}: {shown(value)} is a float that may have been rounded; give the column as integers")
+    return int(value)
+
+
+def _is_empty(value: Any) -> bool:
+    if isinstance(value, str):
+        return not value
+    if isinstance(value, float | np.floating | np.datetime64 | np.timedelta64):
+        return bool(value != value)  # noqa: PLR0124 - NaN and NaT
+    return value is None or type(value).__name__ in ("NAType", "NaTType")
+
+
+def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
+    """Where the nulls are, and the other cells.  With the nulls, NumPy would round large integers to floats."""
+    if isinstance(column, np.ma.MaskedArray):
+        return np.ma.getmaskarray(column), column.compressed()
+    for find, drop in _NULL_METHODS:
+        if hasattr(column, find) and hasattr(column, drop):
+            return np.asarray(getattr(column, find)(), bool), getattr(column, drop)()
+    return np.zeros(length, bool), column
+
+
+def _spread(cells: Array, is_null: Array, filler: Any) -> Array:
+    if not is_null.any():
+        return cells
+    spread = np.full(len(is_null), filler, cells.dtype)
+    spread[~is_null] = cells
+    return spread
+
+
+def _encoded(column: Any) -> tuple[Array, Array | None]:
+    """The numbers or times of a column, and None; or else its different values, and the place of each cell's value."""
+    if hasattr(column, "dictionary_encode") and len(column) and np.asarray(column[:1]).dtype.kind == "O":
+        # Arrow finds the different texts or decimals without making an object of each cell.
+        whole = column.combine_chunks() if hasattr(column, "combine_chunks") else column
+        with suppress(NotImplementedError):
+            encoded = whole.dictionary_encode()
+            return _objects(encoded.dictionary.to_pylist()), np.asarray(encoded.indices)
+    if getattr(getattr(column, "dtype", None), "tz", None):
+        return np.asarray(column, f"datetime64[{column.dtype.unit}]"), None
     # NumPy would give the cells of a mixed list one type, and so turn True into 1, or round a large integer.
-    is_mixed = isinstance(column, list | tuple) and len(set(map(type, column))) > 1
-    array = np.asarray(column, dtype=object if is_mixed else None)
+    if isinstance(column, list | tuple) and len(set(map(type, column))) > 1:
+        return _different_values(list(column))
+    array = np.asarray(column)
     if array.ndim > 1:
-        raise ValueError(f"{name}: the shape {array.shape} is not that of one column; pass a data frame as **frame")
-    return array
+        return _different_values(list(column))
+    if array.dtype.kind == "b":
+        return _objects([np.False_, np.True_]), array.astype(np.uint8)
+    return (array, None) if array.dtype.kind in "iufmM" else _different_values(array.tolist())
+
+
+def _different_values(cells: list[Any]) -> tuple[Array, Array]:
+    # Values of two types can be equal, as True and 1 are, although only one of them is right.
+    if len(set(map(type, cells)) - {str, NoneType}) <= 1:
+        with suppress(TypeError):
+            places = {value: place for place, value in enumerate(dict.fromkeys(cells))}
+            return _objects([*places]), np.fromiter(map(places.__getitem__, cells), np.intp, len(cells))
+    return _objects(cells), np.arange(len(cells))
+
+
+def _objects(values: list[Any]) -> Array:
+    return np.fromiter(values, object, len(values))

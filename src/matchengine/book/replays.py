@@ -1,133 +1,189 @@
-"""Executes columns of orders in batches, and collects their trades as columns."""
+"""Executes the rows of a table in batches, and collects their trades as columns."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-from matchengine.book import arguments
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.plain_answers import Decoder
 from matchengine.book.records import Replay
+from matchengine.book.reports import Reporter
 from matchengine.book.scales import Scale
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, pack_batch
+from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, COMMAND_BYTES, MAX_COMMANDS, pack_batch, unpack_commands
+from matchengine.exchange.layout import KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import (
-    A_DAY,
-    MAX_INT64,
-    CommandType,
-    ExecType,
-    OrdType,
-    Reason,
-    ReplaceFlag,
-    Rule,
-    Side,
-    TimeInForce,
-)
+from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, Reason, Rule, Side
 from matchengine.util.extras import needs_extra
 
 with needs_extra("data"):
     import numpy as np
 
-    from matchengine.book.columns import MAX_EXACT_FLOAT, Array, Columns
+    from matchengine.book.columns import Array, parse_table_time
+    from matchengine.book.depth_arrays import empty_depth, write_depth
+    from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
+    from matchengine.book.tables import Table, is_table
 
-
-def _record(*groups: tuple[str, str]) -> np.dtype[Any]:
-    return np.dtype([(name, kind) for kind, names in groups for name in names.split()])
-
-
-#: ``layout.COMMAND`` and ``layout.REPORT``.  Reports' ids have a sign here, so those from FIRST_TEXT are negative.
-_COMMAND: Final = _record(
-    ("u1", "type side how flags"),
-    ("<u4", "instrument account invalid"),
-    ("<u8", "cl_ord_id orig_cl_ord_id"),
-    ("<i8", "price quantity"),
-)
-_REPORT: Final = _record(
+#: ``layout.REPORT``.  Its ids have a sign here, so those from FIRST_TEXT are negative.
+_REPORT: Final = record_type(
     ("u1", "exec_type ord_status side reason"),
     ("<u4", "command instrument account"),
     ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
 )
-
-_ACTIONS: Final = {"limit": 0, "market": 1, "cancel": 2, "reduce": 3, "replace": 4}
-#: By the numbers of the actions.  An amendment has its mode in the place of an order type.
-_TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE], "u1")
-_KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
-_ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
-_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
+#: Floats hold every whole number below this.
+_MAX_EXACT_FLOAT: Final = 2**53
+#: So many rows fit a batch, even if each has attributes and a text.
+_MAX_LONG_ROWS: Final = MAX_COMMANDS * COMMAND_BYTES // (2 * COMMAND_BYTES + len(pack_text(0, "x" * MAX_TEXT_ID)))
 
 
-def replay(
-    given: Mapping[str, Any], engine: MatchingEngine, prices: Scale, quantities: Scale, decoder: Decoder
-) -> Replay:
-    """See :meth:`OrderBook.replay`."""
-    columns = Columns(given)
-    commands = _commands(columns, prices, quantities)
-    times = _times(columns, engine.time)
-    if not columns.has("cl_ord_id"):
-        commands["cl_ord_id"] = np.arange(columns.length, dtype=np.uint64) + np.uint64(decoder.last_unnamed + 1)
-        decoder.last_unnamed += columns.length
-    outcomes = _Outcomes(columns.length)
-    for start, end in _batches(times, engine):
-        answer = engine.execute(pack_batch(commands[start:end].tobytes()), int(times[end - 1]))
-        if notices := engine.take_notices():
-            outcomes.add(b"".join(notices), start)
-        outcomes.add(answer, start)
-    return Replay(outcomes.trades(times, prices, quantities), outcomes.order_ids, outcomes.rejections)
+class Replayer:
+    """Replays on the engine of a book, whose lock the caller holds."""
+
+    def __init__(
+        self, engine: MatchingEngine, prices: Scale, quantities: Scale, decoder: Decoder, reporter: Reporter | None
+    ) -> None:
+        self._engine = engine
+        self._prices = prices
+        self._quantities = quantities
+        self._decoder = decoder
+        self._reporter = reporter
+
+    def replay(
+        self, first: Any, keywords: Mapping[str, Any], *, levels: object, until: object, ignore: Collection[str]
+    ) -> Replay:
+        """See :meth:`OrderBook.replay`.  ``first`` is the table, or the column of sides."""
+        keywords = {name: column for name, column in keywords.items() if column is not None}
+        rows = self._checked_rows(first, keywords, ignore, needs_times=until is not None)
+        rest = None
+        stop_time = None if until is None else parse_table_time("until", until)
+        if stop_time is not None:
+            if stop_time < self._engine.time:
+                raise ValueError(f"until: {stop_time} is before the book's time, {self._engine.time}")
+            count = int(rows.times.searchsorted(stop_time, side="right"))
+            rest = rows.part(count, len(rows))
+            rows = rows.part(0, count)
+        depth = None if levels is None else empty_depth(len(rows), levels)
+        outcomes = _Outcomes(rows, self._decoder)
+        self._execute(rows, outcomes, depth)
+        if stop_time is not None:
+            self._advance_to(stop_time, outcomes, len(rows))
+        trades = outcomes.trades(np.append(rows.times, self._engine.time), self._prices, self._quantities)
+        if rows.messages is not None:
+            trades["message"] = _messages_of(trades["row"], rows.messages)
+        return Replay(
+            trades=trades,
+            order_ids=outcomes.order_ids,
+            rejections=outcomes.rejections,
+            depth=depth,
+            times=rows.times.copy(),
+            messages=None if rows.messages is None else rows.messages.copy(),
+            unexplained=0 if rows.unexplained is None else int(rows.unexplained.sum()),
+            rest=rest,
+        )
+
+    def _checked_rows(
+        self, first: Any, keywords: Mapping[str, Any], ignore: Collection[str], *, needs_times: bool
+    ) -> Rows:
+        now = self._engine.time
+        if not isinstance(first, Rows):
+            has_table = first is None or is_table(first)
+            table = Table(first, keywords, ignore) if has_table else Table(None, {"side": first, **keywords}, ignore)
+            if needs_times and "time" not in table:
+                raise ValueError("until: the table has no column time")
+            return parse_rows(table, self._prices, self._quantities, now)
+        if keywords:
+            raise TypeError(f"{next(iter(keywords))}: the rest of a replay takes no columns; give them with the table")
+        if first.steps != steps_of(self._prices, self._quantities):
+            raise ValueError("rest: its rows are for a book with another tick or lot")
+        if len(first) and first.times[0] < now:
+            raise ValueError(f"time[0]: {first.times[0]} is before the book's time by then, {now}")
+        return first
+
+    def _execute(self, rows: Rows, outcomes: _Outcomes, depth: dict[str, Any] | None) -> None:
+        commands = self._named(rows.commands)
+        is_row_by_row = depth is not None or self._reporter is not None
+        batches = ((row, row + 1) for row in range(len(rows))) if is_row_by_row else _batches(rows, self._engine)
+        for start, end in batches:
+            time = int(rows.times[end - 1])
+            # The reporter must see what falls due before the engine executes the command.
+            if self._reporter and time > self._engine.time:
+                self._advance_to(time, outcomes, start)
+            records = _records(commands, rows.attributes, start, end)
+            texts = b"" if rows.texts is None else b"".join(rows.texts[start:end])
+            batch = pack_batch(records, KIND_TEXT_ORDERS) + texts if texts else pack_batch(records)
+            answer = self._engine.execute(batch, time)
+            if notices := self._engine.take_notices():
+                outcomes.add(b"".join(notices), start)
+            outcomes.add(answer, start)
+            if self._reporter:
+                self._reporter.add(answer, time, _stated_stop(records))
+            if depth is not None:
+                write_depth(depth, start, self._engine, self._prices, self._quantities)
+
+    def _named(self, commands: Array) -> Array:
+        """With an id for each new order that has none.  The rows stay as they are, because other books may use them."""
+        is_unnamed = (commands["type"] == CommandType.NEW.value) & (commands["cl_ord_id"] == 0)
+        if count := int(is_unnamed.sum()):
+            commands = np.frombuffer(bytearray(commands.data), commands.dtype)
+            first_name = np.uint64(self._decoder.last_unnamed + 1)
+            commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
+            self._decoder.last_unnamed += count
+        return commands
+
+    def _advance_to(self, time: int, outcomes: _Outcomes, next_row: int) -> None:
+        self._engine.execute(pack_batch(b""), time)
+        if notices := b"".join(self._engine.take_notices()):
+            outcomes.add(notices, next_row)
+            if self._reporter:
+                self._reporter.add(notices, time)
 
 
-def _commands(columns: Columns, prices: Scale, quantities: Scale) -> Array:
-    every_row = np.ones(columns.length, bool)
-    actions = columns.choices("action", _ACTIONS, every_row)
-    is_new = actions <= _ACTIONS["market"]
-    has_price = (actions == _ACTIONS["limit"]) | (actions == _ACTIONS["replace"])
-    times_in_force = _TIMES_IN_FORCE[actions]
-    if columns.has("time_in_force"):
-        times_in_force = columns.choices("time_in_force", arguments.TIMES_IN_FORCE, is_new)
-    commands = np.zeros(columns.length, _COMMAND)
-    commands["type"] = _TYPES[actions]
-    commands["side"] = columns.choices("side", arguments.SIDES, is_new)
-    commands["how"] = _ORD_TYPES[actions] | times_in_force << 4
-    commands["instrument"] = INSTRUMENT
-    commands["account"] = columns.wholes("account", 0, arguments.MAX_ACCOUNT, every_row)
-    commands["price"] = columns.counts("price", prices, has_price)
-    commands["quantity"] = columns.counts("quantity", quantities, actions != _ACTIONS["cancel"])
-    commands["orig_cl_ord_id"] = columns.wholes("cl_ord_id", 1, MAX_INT64, ~is_new)
-    if columns.has("cl_ord_id"):
-        commands["cl_ord_id"] = columns.wholes("cl_ord_id", 1, MAX_INT64, is_new)
-    return commands
-
-
-def _times(columns: Columns, now: int) -> Array:
-    if not columns.has("time"):
-        return np.full(columns.length, now, np.int64)
-    times = columns.times("time", np.ones(columns.length, bool))
-    steps = np.diff(times, prepend=now)
-    if (steps < 0).any():
-        row = np.argmax(steps < 0)
-        raise ValueError(f"time[{row}]: {times[row]} is before the book's time by then, {times[row] - steps[row]}")
-    return times
-
-
-def _batches(times: Array, engine: MatchingEngine) -> Iterator[tuple[int, int]]:
+def _batches(rows: Rows, engine: MatchingEngine) -> Iterator[tuple[int, int]]:
     """The rows of each batch.  A batch has one time, so it spans only times between which nothing falls due."""
-    has_timed_auctions = engine.rule(INSTRUMENT, Rule.AUCTION_TIME) > 0
+    times = rows.times
+    max_rows = MAX_COMMANDS if rows.attributes is None and rows.texts is None else _MAX_LONG_ROWS
+    # A row can itself make something due: its own expiry, the end of a volatility auction, or that of a DAY order.
+    may_fall_due_soon = rows.has_expire_times or engine.rule(INSTRUMENT, Rule.AUCTION_TIME) > 0
     start = 0
     while start < len(times):
         now = int(times[start])
-        # A row can itself make something due: the end of a DAY order, or of a volatility auction.
         next_due = min(engine.next_end() or MAX_INT64, now - now % A_DAY + A_DAY)
-        last_time = now if has_timed_auctions else max(now, next_due - 1)
-        end = min(int(times.searchsorted(last_time, side="right")), start + MAX_COMMANDS)
+        last_time = now if may_fall_due_soon else max(now, next_due - 1)
+        end = min(int(times.searchsorted(last_time, side="right")), start + max_rows)
         yield start, end
         start = end
 
 
+def _records(commands: Array, attributes: Array | None, start: int, end: int) -> bytes:
+    if attributes is None:
+        return commands[start:end].tobytes()
+    return b"".join(attributes[row] + commands[row].tobytes() for row in range(start, end))
+
+
+def _stated_stop(records: bytes) -> int:
+    """The stop price of one command in ticks, or 0."""
+    (command,) = unpack_commands(records)
+    given = command.attributes
+    return given.stop_price if given and not given.trail else 0
+
+
+def _messages_of(trade_rows: Array, messages: Array) -> Array:
+    # The last step of the clock has no message.
+    if (trade_rows == len(messages)).any():
+        messages = np.append(messages, np.array(None))
+    result: Array = messages[trade_rows]
+    return result
+
+
 class _Outcomes:
-    def __init__(self, length: int) -> None:
-        self.order_ids = np.zeros(length, np.int64)
+    def __init__(self, rows: Rows, decoder: Decoder) -> None:
+        self.order_ids = np.zeros(len(rows), np.int64)
         self.rejections: dict[int, str] = {}
         self._fills = bytearray()
+        self._decoder = decoder
+        #: The client id of each fill, if the table has texts.
+        self._texts: list[str] | None = None if rows.texts is None else []
 
     def add(self, answer: bytes, first_row: int) -> None:
         reports = np.frombuffer(answer, _REPORT, offset=ANSWER_HEADER_BYTES)
@@ -140,6 +196,10 @@ class _Outcomes:
         fills = reports.compress(kinds == ExecType.TRADE.value)
         fills["command"] += first_row
         self._fills += fills.tobytes()
+        if self._texts is not None:
+            # The engine soon forgets the text of an order that has ended.
+            ids = zip(fills["account"].tolist(), fills["cl_ord_id"].astype(np.uint64).tolist(), strict=True)
+            self._texts += [str(self._decoder.client_id(account, number) or "") for account, number in ids]
 
     def trades(self, times: Array, prices: Scale, quantities: Scale) -> dict[str, Array]:
         fills = np.frombuffer(self._fills, _REPORT)
@@ -149,6 +209,7 @@ class _Outcomes:
         ticks = takers["last_px"]
         lots = takers["last_qty"]
         is_sale = takers["side"] == Side.SELL.value
+        client_ids = np.maximum(fills["cl_ord_id"], 0) if self._texts is None else np.array(self._texts, str)
         return {
             "trade_id": takers["trade_id"],
             "time": times[rows],
@@ -159,8 +220,8 @@ class _Outcomes:
             "maker_order_id": makers["order_id"],
             "taker_account": takers["account"],
             "maker_account": makers["account"],
-            "taker_cl_ord_id": np.maximum(takers["cl_ord_id"], 0),
-            "maker_cl_ord_id": np.maximum(makers["cl_ord_id"], 0),
+            "taker_cl_ord_id": client_ids[0::2],
+            "maker_cl_ord_id": client_ids[1::2],
             "buyer": np.where(is_sale, makers["account"], takers["account"]),
             "seller": np.where(is_sale, takers["account"], makers["account"]),
             "row": rows,
@@ -170,6 +231,6 @@ class _Outcomes:
 
 
 def _nearest_floats(counts: Array, scale: Scale) -> Array:
-    if int(counts.max(initial=0)) * scale.units >= MAX_EXACT_FLOAT:
-        return np.array([float(scale.values[each]) for each in counts.tolist()])
+    if int(counts.max(initial=0)) * scale.units >= _MAX_EXACT_FLOAT:
+        return np.array([scale.floats[each] for each in counts.tolist()])
     return counts * scale.units / float(10**scale.decimals)

@@ -1,0 +1,249 @@
+"""Checks the rows of a table, and turns them into the engine's commands.
+
+Rules of this file.  A row means what the call of its action means, with the row's cells as keywords.  NumPy makes the
+commands of plain rows.  A row with further terms goes through the code of a single call.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+import numpy as np
+from msgspec import structs
+
+from matchengine.book import arguments
+from matchengine.book.columns import Array
+from matchengine.book.commands import INSTRUMENT, Commands
+from matchengine.book.scales import Scale, shown
+from matchengine.book.tables import Table
+from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
+from matchengine.exchange.codec import COMMAND_BYTES, CommandRecord
+from matchengine.exchange.types import CommandType, OrderFlag, OrdType, ReplaceFlag, TimeInForce
+
+
+def record_type(*groups: tuple[str, str]) -> np.dtype[Any]:
+    """The type of a packed record; each group has a type and the names of its fields."""
+    return np.dtype([(name, kind) for kind, names in groups for name in names.split()])
+
+
+#: ``layout.COMMAND``
+_COMMAND: Final = record_type(
+    ("u1", "type side how flags"),
+    ("<u4", "instrument account invalid"),
+    ("<u8", "cl_ord_id orig_cl_ord_id"),
+    ("<i8", "price quantity"),
+)
+
+_LIMIT, _MARKET, _CANCEL, _REDUCE, _REPLACE, _NEW = range(6)
+_ACTIONS: Final = {
+    "limit": _LIMIT,
+    "market": _MARKET,
+    "cancel": _CANCEL,
+    "reduce": _REDUCE,
+    "replace": _REPLACE,
+    "new": _NEW,
+}
+#: By the numbers of the actions.  An amendment has its mode in the place of an order type.
+_TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE], "u1")
+_KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
+_ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
+_DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
+#: With the words that a file of orders has.
+_TIMES_IN_FORCE: Final = arguments.TIMES_IN_FORCE | {
+    "opening": arguments.TIMES_IN_FORCE["at-the-opening"],
+    "close": arguments.TIMES_IN_FORCE["at-the-close"],
+}
+_FURTHER_TERMS: Final = tuple(name for name in arguments.BookTerms.__annotations__ if name != "time_in_force")
+_TERMS_OF_REPLACE: Final = ("stop_price", "post_only", "self_trade")
+_FLAGS_OF_REPLACE: Final = {"quantity_is_leaves": OrderFlag.QUANTITY_IS_LEAVES, "lose_place": OrderFlag.LOSE_PLACE}
+_MAX_UNEXPLAINED: Final = 2**32 - 1
+
+
+class Rows(msgspec.Struct, frozen=True, eq=False):
+    """Checked rows, which :meth:`OrderBook.replay` takes in place of a table.  ``len`` counts them."""
+
+    #: The units and decimals of the tick and of the lot, in which the commands count.
+    steps: tuple[int, int, int, int]
+    commands: Any
+    times: Any
+    #: Each row's record that goes before its command, and its record that tells a text id, as bytes.  These and the
+    #: other arrays are None if the table has nothing for them.
+    attributes: Any
+    texts: Any
+    messages: Any
+    unexplained: Any
+    has_expire_times: bool
+
+    def part(self, start: int, end: int) -> Rows:
+        """These rows, without a copy of them."""
+        arrays = {name: value for name, value in structs.asdict(self).items() if isinstance(value, np.ndarray)}
+        return structs.replace(self, **{name: array[start:end] for name, array in arrays.items()})
+
+    def __len__(self) -> int:
+        return len(self.commands)
+
+    def __repr__(self) -> str:
+        return f"<{len(self):,} rows to replay>"
+
+
+def steps_of(prices: Scale, quantities: Scale) -> tuple[int, int, int, int]:
+    """See :attr:`Rows.steps`."""
+    return prices.units, prices.decimals, quantities.units, quantities.decimals
+
+
+def parse_rows(table: Table, prices: Scale, quantities: Scale, now: int) -> Rows:
+    """The rows for a book whose time is ``now``.  A new order without an id has the ``cl_ord_id`` 0."""
+    every_row = np.ones(table.length, bool)
+    actions = _actions(table)
+    commands = _plain_commands(table, actions, prices, quantities)
+    attributes = _add_terms(table, actions, commands, Commands(prices, quantities))
+    return Rows(
+        steps=steps_of(prices, quantities),
+        commands=commands,
+        times=_times(table, now),
+        attributes=attributes,
+        texts=_texts(table, commands),
+        messages=table["message"].cells() if "message" in table else None,
+        unexplained=table["unexplained"].wholes(_MAX_UNEXPLAINED, every_row) if "unexplained" in table else None,
+        has_expire_times=not table["expire_time"].is_empty.all(),
+    )
+
+
+def _actions(table: Table) -> Array:
+    actions = table["action"].choices(_ACTIONS, np.ones(table.length, bool)).astype(np.uint8)
+    is_new = actions == _NEW
+    if not is_new.any():
+        return actions
+    is_replace = actions == _REPLACE
+    if is_replace.any() and not all(name in table for name in _FLAGS_OF_REPLACE):
+        raise ValueError(
+            f"action[{is_replace.argmax()}]: 'replace' has two meanings in a table with 'new'; add the columns or "
+            "keywords quantity_is_leaves and lose_place, which are both True for a recording"
+        )
+    actions[is_new] = _LIMIT
+    actions[is_new & table["price"].is_empty & table["peg"].is_empty] = _MARKET
+    return actions
+
+
+def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Scale) -> Array:
+    is_new = actions <= _MARKET
+    is_limit = actions == _LIMIT
+    is_replace = actions == _REPLACE
+    table["side"].require(is_new, "a new order needs a side")
+    table["quantity"].require(is_new & table["amount"].is_empty, "a new order needs a quantity")
+    table["quantity"].require(actions == _REDUCE, "a reduce needs the quantity to take off")
+    table["price"].require(is_limit & table["peg"].is_empty, "a limit order needs a price")
+    table["cl_ord_id"].require(~is_new, "a cancel, reduce or replace needs the id of its order")
+    times_in_force = _DEFAULT_TIMES_IN_FORCE[actions]
+    if "time_in_force" in table:
+        column = table["time_in_force"]
+        times_in_force = np.where(column.is_empty, times_in_force, column.choices(_TIMES_IN_FORCE, is_new))
+    commands = np.zeros(table.length, _COMMAND)
+    commands["type"] = _TYPES[actions]
+    commands["side"] = table["side"].choices(arguments.SIDES, is_new)
+    commands["how"] = _ORD_TYPES[actions] | times_in_force << 4
+    commands["instrument"] = INSTRUMENT
+    commands["price"] = table["price"].counts(prices, is_limit | is_replace)
+    commands["quantity"] = table["quantity"].counts(quantities, actions != _CANCEL)
+    if "account" in table:
+        commands["account"] = table["account"].wholes(arguments.MAX_ACCOUNT, np.ones(table.length, bool))
+    if "cl_ord_id" in table:
+        client_ids = table["cl_ord_id"].client_ids(np.ones(table.length, bool))
+        commands["cl_ord_id"] = client_ids * is_new
+        commands["orig_cl_ord_id"] = client_ids * ~is_new
+    if is_replace.any():
+        commands["cl_ord_id"] |= table["new_cl_ord_id"].client_ids(is_replace)
+        commands["flags"] = _replace_flags(table, is_replace)
+    return commands
+
+
+def _replace_flags(table: Table, is_replace: Array) -> Array:
+    flags = np.zeros(table.length, np.uint8)
+    flags[is_replace & table["price"].is_empty] |= int(OrderFlag.KEEP_PRICE)
+    flags[is_replace & table["quantity"].is_empty] |= int(OrderFlag.KEEP_QUANTITY)
+    for name, flag in _FLAGS_OF_REPLACE.items():
+        flags[table[name].flags(is_replace)] |= int(flag)
+    return flags
+
+
+def _add_terms(table: Table, actions: Array, commands: Array, maker: Commands) -> Array | None:
+    """Rewrite the commands of the rows with further terms, and return the attributes of all rows."""
+    terms_by_row = _further_terms(table, actions)
+    if not terms_by_row:
+        return None
+    attributes = np.full(table.length, b"", object)
+    for row, terms in sorted(terms_by_row.items()):
+        try:
+            command = _command_with(terms, table, row, actions[row], commands[row], maker)
+        except (TypeError, ValueError) as error:
+            field, _, problem = str(error).partition(": ")
+            raise type(error)(f"{table[field].field(row)}: {problem}") from None
+        ids = {name: int(commands[row][name]) for name in ("account", "cl_ord_id", "orig_cl_ord_id")}
+        packed = structs.replace(command, instrument=INSTRUMENT, **ids).pack()
+        attributes[row] = packed[:-COMMAND_BYTES]
+        commands[row] = np.frombuffer(packed[-COMMAND_BYTES:], _COMMAND)[0]
+    return attributes
+
+
+def _further_terms(table: Table, actions: Array) -> dict[int, dict[str, Any]]:
+    terms_by_row: dict[int, dict[str, Any]] = {}
+    for name in filter(table.__contains__, _FURTHER_TERMS):
+        column = table[name]
+        is_replace = actions == _REPLACE
+        is_set = ((actions <= _MARKET) | is_replace) & ~column.is_empty
+        if name in ("post_only", "take_profit", "floating"):
+            values = column.flags(is_set)
+            # False is the default, except that a replace keeps post_only by default.
+            is_set &= values | (is_replace & (name == "post_only"))
+        elif name in ("self_trade", "peg"):
+            values = column.choices(arguments.PEGS if name == "peg" else arguments.SELF_TRADES, is_set)
+        elif name == "expire_time":
+            values = column.times(is_set)
+        elif name == "partner":
+            values = column.client_ids(is_set)
+        else:
+            values = None
+        for row in np.flatnonzero(is_set).tolist():
+            terms_by_row.setdefault(row, {})[name] = column.cell(row) if values is None else values[row].item()
+    return terms_by_row
+
+
+def _command_with(
+    terms: dict[str, Any], table: Table, row: int, action: int, plain: Any, maker: Commands
+) -> CommandRecord:
+    quantity = table["quantity"].cell(row)
+    price = table["price"].cell(row)
+    if action == _REPLACE:
+        for name, value in terms.items():
+            if name not in _TERMS_OF_REPLACE:
+                raise ValueError(f"{name}: {shown(value)} cannot be set by a replace; leave the cell empty")
+        flags: dict[str, Any] = {name: bool(int(plain["flags"]) & flag) for name, flag in _FLAGS_OF_REPLACE.items()}
+        return maker.replacement(quantity=quantity, price=price, **flags, **dict.fromkeys(_TERMS_OF_REPLACE) | terms)
+    if not table["time_in_force"].is_empty[row]:
+        terms["time_in_force"] = arguments.word_for(TimeInForce(int(plain["how"]) >> 4))
+    ord_type = OrdType.LIMIT if action == _LIMIT else OrdType.MARKET
+    return maker.new_order(ord_type, int(plain["side"]), quantity, price, terms, terms.get("partner", 0))
+
+
+def _texts(table: Table, commands: Array) -> Array | None:
+    if not (table["cl_ord_id"].has_texts or table["new_cl_ord_id"].has_texts):
+        return None
+    texts = np.full(table.length, b"", object)
+    for row in np.flatnonzero(commands["cl_ord_id"] >= FIRST_TEXT).tolist():
+        name = "cl_ord_id" if commands["type"][row] == CommandType.NEW.value else "new_cl_ord_id"
+        texts[row] = pack_text(int(commands["account"][row]), table[name].cell(row))
+    return texts
+
+
+def _times(table: Table, now: int) -> Array:
+    if "time" not in table:
+        return np.full(table.length, now, np.int64)
+    column = table["time"]
+    times = column.times(np.ones(table.length, bool))
+    reached = np.maximum(np.maximum.accumulate(times), now)
+    if (is_early := (times < reached) & ~column.is_empty).any():
+        row = int(is_early.argmax())
+        raise ValueError(f"{column.name}[{row}]: {times[row]} is before the book's time by then, {reached[row]}")
+    result: Array = reached
+    return result
