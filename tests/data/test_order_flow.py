@@ -40,10 +40,10 @@ def test_a_flash_recording_becomes_rows(tmp_path):
     path = tmp_path / "some.bin"
     path.write_bytes(HEADER.pack(MAGIC, VERSION, len(records)) + body)
     assert [tuple(row.values()) for row in data.order_flow(path).to_pylist()] == [
-        ("new", 2, "buy", 100, 10, "gtc"),
-        ("new", 3, "sell", 99, 4, "ioc"),
-        ("replace", 2, None, 101, 8, None),
-        ("cancel", 2, None, None, None, None),
+        ("new", 2, "buy", 100, 10, "gtc", 0, 0, False, False),
+        ("new", 3, "sell", 99, 4, "ioc", 1, 0, False, False),
+        ("replace", 2, None, 101, 8, None, 2, 0, True, True),
+        ("cancel", 2, None, None, None, None, 3, 0, False, False),
     ]
 
 
@@ -54,7 +54,19 @@ def test_a_day_of_lobster_becomes_rows(tmp_path):
     (tmp_path / "trades.csv").write_text("seq,taker_id,maker_id,price,qty\n")
     (tmp_path / "book.csv").write_text("seq,ask_price_1,ask_qty_1,bid_price_1,bid_qty_1\n")
     (row,) = data.order_flow(tmp_path).to_pylist()
-    assert tuple(row.values()) == ("new", 12, "buy", Decimal("100.0500"), 50, "gtc")
+    assert tuple(row.values()) == (
+        "new",
+        12,
+        "buy",
+        Decimal("100.0500"),
+        50,
+        "gtc",
+        34200_100_000_000,
+        1,
+        0,
+        False,
+        False,
+    )
 
 
 def test_a_table_can_be_written_and_read_again(write, tmp_path):
@@ -83,6 +95,7 @@ SAVED = {
     "an empty last column": CSV.replace("\n", ",\n"),
     "rows numbered by pandas": "\n".join(f"{number or ''},{row}" for number, row in enumerate(CSV.splitlines())),
     "a remark": with_column("Note", '"twö\nlines, 1"'),
+    "a time in any form": with_column("time", "half past nine"),
     "an unknown column without values": with_column("stop_price", ""),
     "columns in another order": "\n".join(",".join(row.split(",")[::-1]) for row in CSV.splitlines()),
 }
@@ -101,8 +114,8 @@ def test_the_name_does_not_matter(write, tmp_path):
 def test_the_types_of_the_columns(write):
     types = [pa.string(), pa.uint64(), pa.string(), pa.decimal128(38, 2), pa.decimal128(38, 5), pa.string()]
     flow = data.order_flow(write("action,cl_ord_id,side,price,quantity\nnew,01,buy,10.25,1e-05"))
-    assert flow.schema.types == types
-    assert tuple(flow.to_pylist()[0].values()) == ("new", 1, "buy", Decimal("10.25"), Decimal("0.00001"), None)
+    assert flow.schema.types == [*types, pa.bool_(), pa.bool_()]
+    assert tuple(flow.to_pylist()[0].values())[:6] == ("new", 1, "buy", Decimal("10.25"), Decimal("0.00001"), None)
     assert data.order_flow(write(CSV.splitlines()[0]))["cl_ord_id"].type == pa.uint64()
 
 
@@ -123,6 +136,7 @@ def test_a_missing_table_is_an_error_of_the_system(tmp_path):
         (with_column("amount", 120), "line 2: a new order needs a side, buy or sell, and a quantity or else an amount"),
         (with_column("take_profit", 120), "line 2: take_profit '120' is not one of true, false"),
         (with_column("trail", "2%"), "line 5: a replace cannot change trail"),
+        (with_column("lose_place", "false"), "line 5: lose_place must be true, because a replace sets the open"),
         (with_column("Trigger", 120), "line 2: the column Trigger is not supported"),
         (with_column("", 120), "line 2: the column number 7 is not supported"),
         (with_column("note", '"open'), "line 3: ',' expected after"),
@@ -198,6 +212,7 @@ def test_a_row_never_goes_to_another_symbol_or_account(write, name, same, other)
         ("Symbol", "OTHER", "the column Symbol is not supported"),
         ("time_in_force", "gtc", "a market order, which cannot be gtc"),
         ("time_in_force", "fok", "time_in_force 'fok' is not one of"),
+        ("quantity_is_leaves", False, "quantity_is_leaves must be true"),
         ("action", "CANCEL", "action 'CANCEL' is not one of"),
     ],
 )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -14,7 +13,7 @@ from matchengine.exchange.decimals import format_units
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.readers.recordings.flash import load_flash
 from matchengine.readers.recordings.lobster import load_lobster
-from matchengine.readers.recordings.lobster_files import find_files, read_messages
+from matchengine.readers.recordings.lobster_files import find_files
 from matchengine.readers.recordings.order_file import read_one_flow
 from matchengine.readers.recordings.workload import ReplayWorkload
 
@@ -39,11 +38,9 @@ def read_recorded_flow(path: Path, form: str) -> Recording:
         return _evenly(path, workload.messages, partial(_row, workload))
     day = load_lobster(path)
     recording = _evenly(path, day.workload.messages, partial(_row, day.workload))
-    if files := find_files(path):  # only LOBSTER's own files have times
-        messages, _ = read_messages(files.messages)
-        times_s = {each.line: float(each.time) - float(messages[0].time) for each in messages}
-        # A command that the translation has added is due with the one before it.
-        return Recording([*accumulate((times_s.get(line, 0.0) for line in day.sequences), max)], recording.row)
+    if find_files(path):  # only LOBSTER's own files are replayed at their own pace
+        times_ns = day.origins.times_ns
+        return Recording([(time_ns - times_ns[0]) / 1e9 for time_ns in times_ns], recording.row)
     return recording
 
 

@@ -13,7 +13,7 @@ Rules of this file:
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left, bisect_right, insort
+from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
@@ -21,15 +21,14 @@ from typing import Final, NamedTuple
 from matchengine.errors import InputError
 from matchengine.exchange.types import Side
 from matchengine.readers.recordings.lobster_files import (
-    MAX_ORDER_ID,
-    BookLevels,
     LobsterBooks,
     LobsterFiles,
     LobsterMessage,
     MessageKind,
     read_messages,
 )
-from matchengine.readers.recordings.workload import BookRow, cancel, new_order, reduce
+from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, BookLevels, KnownSide, OrderEntry, Part
+from matchengine.readers.recordings.workload import BookRow, Origins
 
 #: Messages between two comparisons of the book, each of which waits for all answers.
 _COMPARE_EVERY: Final = 32
@@ -39,13 +38,14 @@ class LobsterDay(NamedTuple):
     """A translated day.
 
     ``sequences`` has the line of the message for each command, and 0 for orders that were added or removed.  ``trades``
-    are (line, taker, maker, price, quantity).
+    are (line, taker, maker, price, quantity).  In ``origins``, all commands of an event have the event's last line.
     """
 
     commands: bytes
     sequences: array[int]
     trades: tuple[tuple[int, ...], ...]
     books: tuple[BookRow, ...]
+    origins: Origins
 
 
 def translate(files: LobsterFiles) -> LobsterDay:
@@ -68,65 +68,19 @@ def translate(files: LobsterFiles) -> LobsterDay:
 
 def _cause(message: LobsterMessage) -> tuple[object, ...]:
     """Equal for all executions that one incoming order has caused."""
-    return (message.time, message.side) if message.kind is MessageKind.EXECUTION else (message.line,)
-
-
-class _KnownSide:
-    """The known orders of one side: for each rank a queue of quantities by order id."""
-
-    def __init__(self, side: Side) -> None:
-        self.side = side
-        self.ranks: list[int] = []
-        self.queues: dict[int, dict[int, int]] = {}
-        self.totals: dict[int, int] = {}
-
-    def add(self, rank: int, order_id: int, quantity: int) -> None:
-        if rank not in self.queues:
-            insort(self.ranks, rank)
-            self.queues[rank], self.totals[rank] = {}, 0
-        self.queues[rank][order_id] = quantity
-        self.totals[rank] += quantity
-
-    def take(self, rank: int, order_id: int, quantity: int) -> bool:
-        """Subtract ``quantity`` from an order; returns whether the order is still open."""
-        queue = self.queues[rank]
-        taken = min(quantity, queue[order_id])
-        queue[order_id] -= taken
-        self.totals[rank] -= taken
-        if queue[order_id]:
-            return True
-        del queue[order_id]
-        if not queue:
-            del self.queues[rank], self.totals[rank], self.ranks[bisect_left(self.ranks, rank)]
-        return False
-
-    def top(self, levels: int) -> BookLevels:
-        return [(rank, self.totals[rank]) for rank in self.ranks[:levels]]
-
-    def fills(self, quantity: int) -> list[tuple[int, int, int]]:
-        """(rank, order id, quantity) of the fills of an incoming order, by price and time."""
-        found: list[tuple[int, int, int]] = []
-        for rank in self.ranks:
-            for order_id, resting in self.queues[rank].items():
-                if not quantity:
-                    return found
-                part = min(resting, quantity)
-                found.append((rank, order_id, part))
-                quantity -= part
-        return found
+    return (message.time_ns, message.side) if message.kind is MessageKind.EXECUTION else (message.line,)
 
 
 class _Translator:
     def __init__(self, messages: Sequence[LobsterMessage], levels: int) -> None:
         self._levels = levels
-        self._sides = {side: _KnownSide(side) for side in (Side.SELL, Side.BUY)}
-        self._commands: list[bytes] = []
+        self._entry = OrderEntry()
+        self._sides = self._entry.sides
         self._sequences = array("Q")
         self._trades: list[tuple[int, ...]] = []
         self._books: list[BookRow] = []
         self._line = 0
         self._compared = 0
-        self._free_id = MAX_ORDER_ID + 1
         #: The last line that names each order.
         self._last_use = {message.order_id: message.line for message in messages}
         submitted = [message.order_id for message in messages if message.kind is MessageKind.SUBMISSION]
@@ -136,64 +90,59 @@ class _Translator:
 
     def take(self, events: Sequence[LobsterMessage], book: Sequence[BookLevels]) -> None:
         """Translate one event, or all executions of one incoming order; ``book`` has asks and bids afterwards."""
-        first, self._line = events[0], events[-1].line
+        first = events[0]
+        self._line = events[-1].line
+        self._entry.message = self._line
+        self._entry.time_ns = first.time_ns
         known = self._sides[first.side]
         if first.kind is MessageKind.SUBMISSION:
             self._newest = max(self._newest, first.order_id)
-            self._submit(first.line, known, first.rank, first.order_id, first.quantity)
+            self._submit(first.line, known, first.part)
+        elif first.kind is MessageKind.EXECUTION:
+            self._execute(known, events)
         else:
-            for event in events:
-                self._require(known, event)
-            if first.kind is not MessageKind.EXECUTION or not self._execute(known, events):
-                for event in events:
-                    self._withdraw(event.line, known, event.rank, event.order_id, event.quantity)
+            self._require(known, first)
+            self._withdraw(first.line, known, first.part)
         self._correct(book)
         if self._line - self._compared >= _COMPARE_EVERY:
             self._compared = self._line
             asks, bids = (self._cells(*each) for each in zip(self._sides.values(), book, strict=True))
-            self._books.append(BookRow(len(self._commands), self._line, asks, bids))
+            self._books.append(BookRow(len(self._sequences), self._line, asks, bids))
 
     def result(self) -> LobsterDay:
-        return LobsterDay(b"".join(self._commands), self._sequences, tuple(self._trades), tuple(self._books))
+        commands = b"".join(self._entry.commands)
+        return LobsterDay(commands, self._sequences, tuple(self._trades), tuple(self._books), self._entry.origins)
 
     # --- events ----------------------------------------------------------------------------
 
-    def _emit(self, line: int, command: bytes) -> None:
+    def _submit(self, line: int, known: KnownSide, order: Part) -> None:
+        self._entry.submit(known, order)
         self._sequences.append(line)
-        self._commands.append(command)
 
-    def _submit(self, line: int, known: _KnownSide, rank: int, order_id: int, quantity: int) -> None:
-        known.add(rank, order_id, quantity)
-        self._emit(line, new_order(order_id, known.side, abs(rank), quantity, ioc=False))
+    def _withdraw(self, line: int, known: KnownSide, part: Part) -> None:
+        if known.quantity(part.rank, part.order_id):
+            self._entry.withdraw(known, part)
+            self._sequences.append(line)
 
-    def _withdraw(self, line: int, known: _KnownSide, rank: int, order_id: int, quantity: int) -> None:
-        if order_id in known.queues.get(rank, ()):
-            is_open = known.take(rank, order_id, quantity)
-            self._emit(line, reduce(order_id, quantity) if is_open else cancel(order_id))
-
-    def _require(self, known: _KnownSide, event: LobsterMessage) -> None:
+    def _require(self, known: KnownSide, event: LobsterMessage) -> None:
         """Add the order of ``event`` if it is not known yet."""
         if event.order_id not in known.queues.get(event.rank, ()):
             waiting = self._unsubmitted.get((known.side, event.rank), {})
             quantity = max(waiting.pop(event.order_id, 0), event.quantity)
-            self._submit(0, known, event.rank, event.order_id, quantity)
+            self._submit(0, known, Part(event.rank, event.order_id, quantity))
 
-    def _execute(self, known: _KnownSide, events: Sequence[LobsterMessage]) -> bool:
-        """Send the incoming order that causes the executions; returns False if no order can cause them."""
-        quantity = sum(event.quantity for event in events)
-        if known.fills(quantity) != [(event.rank, event.order_id, event.quantity) for event in events]:
-            return False
-        line, taker = events[0].line, self._new_id()
+    def _execute(self, known: KnownSide, events: Sequence[LobsterMessage]) -> None:
+        """Send the incoming order that causes the executions, or else take their quantities off the orders."""
         for event in events:
-            known.take(event.rank, event.order_id, event.quantity)
-            self._trades.append((line, taker, event.order_id, abs(event.rank), event.quantity))
-        side = Side.BUY if known.side is Side.SELL else Side.SELL
-        self._emit(line, new_order(taker, side, abs(events[-1].rank), quantity, ioc=True))
-        return True
-
-    def _new_id(self) -> int:
-        self._free_id += 1
-        return self._free_id
+            self._require(known, event)
+        line = events[0].line
+        if taker := self._entry.execute(known, [event.part for event in events]):
+            self._sequences.append(line)
+            self._trades += [(line, taker, event.order_id, abs(event.rank), event.quantity) for event in events]
+            return
+        for event in events:
+            self._withdraw(event.line, known, event.part)
+            self._entry.count_unexplained()
 
     # --- the recorded book -----------------------------------------------------------------
 
@@ -208,7 +157,7 @@ class _Translator:
             if known.top(self._levels) != levels:
                 self._add_missing(known, levels)
 
-    def _remove_surplus(self, known: _KnownSide, levels: BookLevels) -> None:
+    def _remove_surplus(self, known: KnownSide, levels: BookLevels) -> None:
         recorded = dict(levels)
         is_cut = len(levels) == self._levels
         visible = known.ranks[: bisect_right(known.ranks, levels[-1][0])] if is_cut else [*known.ranks]
@@ -216,21 +165,21 @@ class _Translator:
             surplus = known.totals[rank] - recorded.get(rank, 0)
             for order_id, quantity in reversed([*known.queues[rank].items()]):
                 if surplus > 0 and self._last_use.get(order_id, 0) <= self._line:
-                    self._withdraw(0, known, rank, order_id, surplus)
+                    self._withdraw(0, known, Part(rank, order_id, surplus))
                     surplus -= quantity
 
-    def _add_missing(self, known: _KnownSide, levels: BookLevels) -> None:
+    def _add_missing(self, known: KnownSide, levels: BookLevels) -> None:
         for rank, quantity in levels:
             missing = quantity - known.totals.get(rank, 0)
             waiting = self._unsubmitted.get((known.side, rank), {})
             for order_id in sorted(waiting):
                 if order_id < self._newest and waiting[order_id] <= missing:
                     missing -= waiting[order_id]
-                    self._submit(0, known, rank, order_id, waiting.pop(order_id))
+                    self._submit(0, known, Part(rank, order_id, waiting.pop(order_id)))
             if missing > 0:
-                self._submit(0, known, rank, self._new_id(), missing)
+                self._submit(0, known, Part(rank, self._entry.new_id(), missing))
 
-    def _cells(self, known: _KnownSide, levels: BookLevels) -> tuple[tuple[int | None, int | None], ...]:
+    def _cells(self, known: KnownSide, levels: BookLevels) -> tuple[tuple[int | None, int | None], ...]:
         """The levels to compare with the exchange; None where there is nothing to compare."""
         agreed = levels if known.top(self._levels) == levels else []
         cells: list[tuple[int | None, int | None]] = [(abs(rank), quantity) for rank, quantity in agreed]

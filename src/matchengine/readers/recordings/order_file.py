@@ -36,6 +36,10 @@ COLUMNS: Final = (*_REQUIRED, "time_in_force")
 DESTINATION: Final = ("symbol", "account")
 #: And these, which are fields of ``NewOrder`` in the protocol.
 ATTRIBUTES: Final = ("stop_price", "take_profit", "trail", "activation_price", "amount")
+#: What a ``replace`` means in this table, under the names that ``OrderBook.replay`` reads.  Both are always true.
+REPLACE_TERMS: Final = ("quantity_is_leaves", "lose_place")
+#: What a row stands for in the recording from which the table was made.
+ORIGINS: Final = ("time", "message", "unexplained")
 #: Those of all columns that have decimal numbers.
 DECIMALS: Final = ("price", "quantity", "stop_price", "activation_price", "amount")
 #: The values of each column; None for an empty cell.  Prices and quantities are decimal strings.
@@ -59,7 +63,7 @@ _REWRITTEN: Final = re.compile(r"\d+\.0+|\d([.,]\d+)?[eE]\+\d+")
 def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None = None) -> OrderColumns:
     """``COLUMNS``, those of ``DESTINATION`` that the file has, and the ``ATTRIBUTES`` that it uses; raises InputError.
 
-    The ids are numbers if all of them can be, and otherwise texts.
+    The ids are numbers if all of them can be, and otherwise texts.  A saved table of a recording keeps its ``ORIGINS``.
     """
     table = TableReader(path, _REQUIRED, content)
     parsers = {
@@ -76,7 +80,13 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
         "trail": optional(partial(_trail, table)),
         "activation_price": optional(table.decimal),
         "amount": optional(table.decimal),
+        **dict.fromkeys(REPLACE_TERMS, optional(lambda text: _TRUTH(text) == "true")),
     }
+    # In other files, a time or a message is a remark in any form.
+    if table.has_column("message") and table.has_column("unexplained"):
+        parsers["time"] = optional(table.integer(-MAX_INT64, MAX_INT64))
+        parsers["message"] = optional(table.integer(0, MAX_UINT64))
+        parsers["unexplained"] = optional(table.integer(0, MAX_INT64))
     names = [name for name in parsers if name in COLUMNS or table.has_column(name)]
     values: list[Any] = []
     for row in table.rows({name: parsers[name] for name in names}, ignore):
@@ -86,7 +96,9 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
     columns = {name: values[place :: len(names)] for place, name in enumerate(names)}
     if "".join(columns["cl_ord_id"]).isdigit() and max(numbers := [*map(int, columns["cl_ord_id"])]) <= MAX_UINT64:
         columns["cl_ord_id"] = numbers
-    return {name: column for name, column in columns.items() if name not in ATTRIBUTES or any(column)}
+    unused = [name for name in ATTRIBUTES if not any(columns.get(name, ()))]
+    unused += [name for name in ORIGINS if all(cell is None for cell in columns.get(name, ()))]
+    return {name: column for name, column in columns.items() if name not in (*unused, *REPLACE_TERMS)}
 
 
 def read_one_flow(path: Path, ignore: Collection[str] = ()) -> OrderColumns:
@@ -138,6 +150,8 @@ def contradiction(row: Mapping[str, Any]) -> str:
         return f"a replace cannot make an order {time_in_force}; cancel it, and send a new one"
     elif action == "replace" and (fixed := [name for name in _attributes(row) if name != "stop_price"]):
         return f"a replace cannot change {fixed[0]}; cancel the order, and send a new one"
+    elif action == "replace" and (denied := [name for name in REPLACE_TERMS if row.get(name) not in (None, True)]):
+        return f"{denied[0]} must be true, because a replace sets the open quantity, and the order loses priority"
     return ""
 
 

@@ -6,6 +6,7 @@ valid.  The largest 64-bit id wraps to 0, and commands that name it are rejected
 
 from __future__ import annotations
 
+from array import array
 from typing import Final, Literal
 
 import msgspec
@@ -32,6 +33,26 @@ class BookRow(msgspec.Struct, frozen=True, gc=False):
     seq: int
     asks: tuple[tuple[int | None, int | None], ...]
     bids: tuple[tuple[int | None, int | None], ...]
+
+
+class Origins(msgspec.Struct, frozen=True):
+    """What each command stands for in the recording.
+
+    ``unexplained`` counts the recorded executions that have not become trades.  ``times_ns`` never decrease, and are
+    empty for a recording without times.
+    """
+
+    messages: array[int] = msgspec.field(default_factory=lambda: array("Q"))
+    unexplained: array[int] = msgspec.field(default_factory=lambda: array("q"))
+    times_ns: array[int] = msgspec.field(default_factory=lambda: array("q"))
+
+    def add(self, message: int, time_ns: int | None, unexplained: int = 0) -> None:
+        """Describe the next command."""
+        self.messages.append(message)
+        self.unexplained.append(unexplained)
+        if time_ns is not None:
+            # A book's clock cannot go back, and the order of the messages is what the exchange has done.
+            self.times_ns.append(max(time_ns, self.times_ns[-1]) if self.times_ns else time_ns)
 
 
 class ReplayWorkload(msgspec.Struct, frozen=True):
