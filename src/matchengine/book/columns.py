@@ -174,6 +174,8 @@ def length_of(name: str, given: Any) -> int | None:
 
 def parse_table_time(field: str, value: Any) -> int:
     """As ``parse_time``, also for a timedelta since time 0, and for NumPy's datetimes, which count as UTC."""
+    if isinstance(value, str):
+        raise TypeError(f"{field}: {shown(value)} is a text; convert it to a datetime, a timedelta or a whole number")
     if isinstance(value, timedelta):
         # The timedeltas of pandas have nanoseconds.
         value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
@@ -224,6 +226,9 @@ def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
     """Where the nulls are, and the other cells.  With the nulls, NumPy would round large integers to floats."""
     if isinstance(column, np.ma.MaskedArray):
         return np.ma.getmaskarray(column), column.compressed()
+    # Arrow cannot drop cells from this type, in which Polars hands over its texts.
+    if str(getattr(column, "type", "")) == "string_view":
+        column = column.cast("large_string")
     for find, drop in _NULL_METHODS:
         if hasattr(column, find) and hasattr(column, drop):
             return np.asarray(getattr(column, find)(), bool), getattr(column, drop)()

@@ -125,7 +125,7 @@ class Replayer:
         """With an id for each new order that has none.  The rows stay as they are, because other books may use them."""
         is_unnamed = (commands["type"] == CommandType.NEW.value) & (commands["cl_ord_id"] == 0)
         if count := int(is_unnamed.sum()):
-            commands = np.frombuffer(bytearray(commands.data), commands.dtype)
+            commands = commands.copy()
             first_name = np.uint64(self._decoder.last_unnamed + 1)
             commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
             self._decoder.last_unnamed += count

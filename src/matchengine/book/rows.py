@@ -130,6 +130,7 @@ def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Sca
     is_new = actions <= _MARKET
     is_limit = actions == _LIMIT
     is_replace = actions == _REPLACE
+    sides = table["side"].choices(arguments.SIDES, is_new)
     table["side"].require(is_new, "a new order needs a side")
     table["quantity"].require(is_new & table["amount"].is_empty, "a new order needs a quantity")
     table["quantity"].require(actions == _REDUCE, "a reduce needs the quantity to take off")
@@ -141,7 +142,7 @@ def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Sca
         times_in_force = np.where(column.is_empty, times_in_force, column.choices(_TIMES_IN_FORCE, is_new))
     commands = np.zeros(table.length, _COMMAND)
     commands["type"] = _TYPES[actions]
-    commands["side"] = table["side"].choices(arguments.SIDES, is_new)
+    commands["side"] = sides
     commands["how"] = _ORD_TYPES[actions] | times_in_force << 4
     commands["instrument"] = INSTRUMENT
     commands["price"] = table["price"].counts(prices, is_limit | is_replace)
@@ -218,8 +219,9 @@ def _command_with(
         for name, value in terms.items():
             if name not in _TERMS_OF_REPLACE:
                 raise ValueError(f"{name}: {shown(value)} cannot be set by a replace; leave the cell empty")
-        flags: dict[str, Any] = {name: bool(int(plain["flags"]) & flag) for name, flag in _FLAGS_OF_REPLACE.items()}
-        return maker.replacement(quantity=quantity, price=price, **flags, **dict.fromkeys(_TERMS_OF_REPLACE) | terms)
+        flags = {name: bool(int(plain["flags"]) & flag) for name, flag in _FLAGS_OF_REPLACE.items()}
+        keywords: dict[str, Any] = {**dict.fromkeys(_TERMS_OF_REPLACE), **terms, **flags}
+        return maker.replacement(quantity=quantity, price=price, **keywords)
     if not table["time_in_force"].is_empty[row]:
         terms["time_in_force"] = arguments.word_for(TimeInForce(int(plain["how"]) >> 4))
     ord_type = OrdType.LIMIT if action == _LIMIT else OrdType.MARKET

@@ -113,7 +113,7 @@ def _columns_of(table: Any) -> list[tuple[str, Any]]:
 def _common_length(given: list[tuple[str, Any]]) -> int:
     lengths = {label: length for label, cells in given if (length := length_of(label, cells)) is not None}
     if len(set(lengths.values())) != 1:
-        raise ValueError(f"columns: their lengths are {lengths}; give one column or more, all equally long")
+        raise ValueError(f"columns: their lengths are {lengths}; give a table or columns, all equally long")
     return max(lengths.values())
 
 
