@@ -203,7 +203,8 @@ def is_ours(kind: type) -> bool:
 def class_signature(name: str, kind: type) -> str:
     """The constructor, or for a record, an enum or a protocol the class with its bases."""
     for owner in filter(is_ours, kind.__mro__):
-        for node in definition(owner).body:
+        # Overloads come before the constructor itself.
+        for node in reversed(definition(owner).body):
             if isinstance(node, Function) and node.name == "__init__":
                 return wrapped(name, parameters(node, owner.__module__), "")
     bases = [code(base) for base in definition(kind).bases]

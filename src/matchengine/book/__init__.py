@@ -1,4 +1,7 @@
-"""An order book in your own process, and what its methods take and return."""
+"""An order book in your own process, and what its methods take and return.
+
+In the types, ``Value`` is ``Decimal``, or ``float`` in a book with ``floats=True``.
+"""
 
 from matchengine.book.arguments import BookRules, BookTerms
 from matchengine.book.order_book import OrderBook
