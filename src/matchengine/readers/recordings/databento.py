@@ -15,6 +15,7 @@ import warnings
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -80,7 +81,7 @@ def load_databento(path: Path, content: bytes | None = None) -> tuple[ReplayWork
 def _read_events(table: TableReader) -> list[_Event]:
     """The rows that are about resting orders."""
     columns = {
-        "rtype": _check_schema,
+        "rtype": optional(partial(_check_schema, table)),
         "flags": optional(table.integer(0, 255)),
         "publisher_id": str,
         "instrument_id": str,
@@ -110,8 +111,8 @@ def _read_events(table: TableReader) -> list[_Event]:
     return events
 
 
-def _check_schema(text: str) -> None:
-    if text and text != str(_ORDER_BY_ORDER):
+def _check_schema(table: TableReader, text: str) -> None:
+    if table.number(text) != _ORDER_BY_ORDER:
         raise ValueError(f"is not {_ORDER_BY_ORDER}; only the schema mbo has single orders")
 
 

@@ -7,6 +7,8 @@ Rules of this file:
   Otherwise they become reductions and cancels of the resting orders.
 * After every event the known orders are compared with the recorded book.  Missing orders are added and surplus ones
   removed.  This covers orders from before the start of the file, and events outside the visible levels.
+* An order that an execution passes, and that no later message names, was not there: it left outside the visible
+  levels, or stood for orders that were not known yet.  It is cancelled before the execution.
 * A side of the book is compared with the exchange only where the known orders agree with it.
 """
 
@@ -135,6 +137,7 @@ class _Translator:
         """Send the incoming order that causes the executions, or else take their quantities off the orders."""
         for event in events:
             self._require(known, event)
+        self._remove_passed(known, events)
         line = events[0].line
         if taker := self._entry.execute(known, [event.part for event in events]):
             self._sequences.append(line)
@@ -143,6 +146,18 @@ class _Translator:
         for event in events:
             self._withdraw(event.line, known, event.part)
             self._entry.count_unexplained()
+
+    def _remove_passed(self, known: KnownSide, events: Sequence[LobsterMessage]) -> None:
+        """Cancel the orders that the executions have passed at their prices, and that no later message names."""
+        passed = []
+        for rank in dict.fromkeys(event.rank for event in events):
+            for order_id, quantity in known.queues[rank].items():
+                if order_id == events[-1].order_id:
+                    break
+                if self._last_use.get(order_id, 0) < events[0].line:
+                    passed.append(Part(rank, order_id, quantity))
+        for order in passed:
+            self._withdraw(0, known, order)
 
     # --- the recorded book -----------------------------------------------------------------
 
