@@ -23,7 +23,7 @@ from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE, KnownSide, OrderEntry, Part, rank_of
 from matchengine.readers.recordings.workload import MAX_UINT64, Origins, ReplayWorkload
-from matchengine.readers.table_reader import TableReader, mentions, one_of, optional
+from matchengine.readers.table_reader import CellParser, TableReader, mentions, one_of, optional
 
 _REQUIRED: Final = ("ts_recv", "ts_event", "instrument_id", "action", "side", "price", "size", "order_id", "sequence")
 _SIDES: Final = {"B": Side.BUY, "A": Side.SELL}
@@ -80,7 +80,7 @@ def load_databento(path: Path, content: bytes | None = None) -> tuple[ReplayWork
 
 def _read_events(table: TableReader) -> list[_Event]:
     """The rows that are about resting orders."""
-    columns = {
+    columns: dict[str, CellParser] = {
         "rtype": optional(partial(_check_schema, table)),
         "flags": optional(table.integer(0, 255)),
         "publisher_id": str,

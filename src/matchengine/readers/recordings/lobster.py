@@ -32,7 +32,7 @@ from matchengine.readers.recordings.workload import (
     new_order,
     reduce,
 )
-from matchengine.readers.table_reader import TableReader, one_of, optional
+from matchengine.readers.table_reader import CellParser, TableReader, one_of, optional
 from matchengine.util.column_names import column_key
 
 PRICE_DECIMALS: Final = 4
@@ -90,7 +90,7 @@ def _table(directory: Path, stem: str, required: Sequence[str]) -> TableReader:
 
 
 def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[Origins, bytes]:
-    columns = {
+    columns: dict[str, CellParser] = {
         "seq": table.integer(0, MAX_UINT64),
         "command": one_of("NEW", "REDUCE", "CANCEL", "IOC"),
         "order_id": table.integer(0, MAX_INT64, is_id=True),

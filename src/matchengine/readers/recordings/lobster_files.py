@@ -19,7 +19,7 @@ from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.files import find_file
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE, BookLevels, Part, rank_of
-from matchengine.readers.table_reader import TableReader
+from matchengine.readers.table_reader import CellParser, TableReader
 
 _DIRECTIONS: Final = {1: Side.BUY, -1: Side.SELL}
 _LAST_KIND: Final = 7
@@ -104,7 +104,7 @@ def read_messages(path: Path) -> tuple[list[LobsterMessage], int]:
     """The events that change the visible orders, and the number of all; raises InputError for a malformed line."""
     table = TableReader(path)
     # Some downloads have a seventh column, which is not used.  A halt has the size 0, and a code for a price.
-    columns = {
+    columns: dict[str, CellParser] = {
         "time": partial(parse_seconds, table),
         "type": table.integer(1, _LAST_KIND),
         "order id": table.integer(-1, MAX_ORDER_ID, is_id=True),
