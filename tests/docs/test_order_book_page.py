@@ -33,6 +33,7 @@ def test_the_guide_runs(tmp_path, monkeypatch, capsys):
         exec(block.text, names)
         assert capsys.readouterr().out.strip() == block.output.strip()
     assert len(names["frame"]) > 1000
+    assert names["shares_ahead"] == 10
     assert names["my_fills"].quantity.tolist() == [5]
     assert names["crossed"].depth["bid_price"][-1, 0] > names["crossed"].depth["ask_price"][-1, 0]
     assert (tmp_path / "prices.png").exists()
