@@ -2,7 +2,7 @@
 
 import pickle
 import random
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, datetime, time, timedelta, timezone
 from decimal import Decimal
 from functools import cache
 
@@ -168,6 +168,11 @@ def test_the_rest_serves_several_books_with_the_same_steps():
     book.advance_to(6)
     with pytest.raises(ValueError, match=r"time\[0\]: 5 is before"):
         book.replay(rest)
+
+
+def test_a_time_of_day_is_refused_with_the_remedy():
+    with pytest.raises(TypeError, match=r"until: 09:35:00 is a time of day; give .* a timedelta"):
+        OrderBook().replay(BUY, 1, 10, time=[1], until=time(9, 35))
 
 
 def test_an_auction_that_ends_before_until_has_its_trades():

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from datetime import timedelta
+from datetime import time, timedelta
 from decimal import Decimal
 from functools import partial
 from types import NoneType
@@ -176,6 +176,8 @@ def parse_table_time(field: str, value: Any) -> int:
     """As ``parse_time``, also for a timedelta since time 0, and for NumPy's datetimes, which count as UTC."""
     if isinstance(value, str):
         raise TypeError(f"{field}: {shown(value)} is a text; convert it to a datetime, a timedelta or a whole number")
+    if isinstance(value, time):
+        raise TypeError(f"{field}: {value} is a time of day; give a datetime, or a timedelta since the book's time 0")
     if isinstance(value, timedelta):
         # The timedeltas of pandas have nanoseconds.
         value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
