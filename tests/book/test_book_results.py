@@ -10,6 +10,7 @@ import threading
 from collections import defaultdict
 from decimal import Decimal
 from types import SimpleNamespace
+from typing import Generic, TypeVar
 
 import msgspec
 import numpy as np
@@ -20,7 +21,7 @@ from matchengine import BUY, SELL, OrderBook
 from matchengine.book import Order
 from missing import require_packages
 
-DUPLICATES = [OrderBook.copy, copy.copy, copy.deepcopy]
+T = TypeVar("T")
 
 
 def repickled(book):
@@ -113,10 +114,9 @@ class Recording(OrderBook):
         return [self.__private, self.tape, self.statistics.prices, self.locked_again, *nested]
 
 
-@pytest.mark.parametrize("duplicate", DUPLICATES)
-def test_a_copy_shares_only_what_cannot_be_copied(duplicate):
+def test_a_copy_shares_only_what_cannot_be_copied():
     book = Recording()
-    twin = duplicate(book)
+    twin = book.copy()
     assert not {*map(id, book.containers())} & {*map(id, twin.containers())}
     assert twin.lock is twin.mixed["lock"] is twin.by_account[1][0] is book.lock
     assert twin.locked is twin.locked_again[0] is book.locked
@@ -130,6 +130,28 @@ def test_a_deep_copy_of_a_model_keeps_its_book_linked():
     model.book.model = model
     twin = copy.deepcopy(model)
     assert twin.book.model is twin is not model
+
+
+def test_the_copy_module_keeps_its_meaning():
+    class Reduced(OrderBook):
+        def __reduce__(self):
+            return Reduced, (5,)
+
+    assert copy.copy(Reduced()).tick == copy.deepcopy(Reduced()).tick == 5
+    book = OrderBook()
+    book.tape = []
+    assert copy.copy(book).tape is book.tape
+
+
+def test_a_subclass_may_be_generic_and_have_its_own_reporter():
+    class Tagged(Generic[T], OrderBook):  # noqa: PYI059 - users write it so
+        pass
+
+    book = Tagged[str](reports=True)
+    book._reporter = "mine"
+    book.limit(BUY, 1, 1)
+    assert len(book.copy().take_reports()) == 1
+    assert OrderBook[float](floats=True).tick == 0.01
 
 
 TYPED_PROGRAM = """

@@ -10,6 +10,7 @@ import threading
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from decimal import Decimal
+from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
 
 from msgspec import structs
@@ -50,7 +51,19 @@ _CANCEL: Final = CommandRecord(CommandType.CANCEL)
 _LIMIT_GTC: Final = OrdType.LIMIT | TimeInForce.GTC << 4
 
 
-class OrderBook(Generic[Value]):
+if TYPE_CHECKING:
+
+    class _Generic(Generic[Value]):
+        __slots__ = ()
+
+else:
+    # With the real Generic as a base, Python could not order the bases of ``class Mine(Generic[T], OrderBook)``.
+    class _Generic:
+        __slots__ = ()
+        __class_getitem__ = classmethod(GenericAlias)
+
+
+class OrderBook(_Generic[Value]):
     """The order book of one instrument, in your process.  ``docs/guides/order-book.md`` is its guide.
 
     Prices are multiples of ``tick``, and quantities of ``lot``.  Give them as ``int``, ``str``, ``Decimal``, ``float``
@@ -65,6 +78,7 @@ class OrderBook(Generic[Value]):
     # With these, ``vars(book)`` has only what a user or a subclass has added.
     __slots__ = (
         "__dict__",
+        "__reporter",  # a subclass may well have a _reporter of its own
         "__weakref__",
         "_commands",
         "_decoder",
@@ -75,7 +89,6 @@ class OrderBook(Generic[Value]):
         "_prices",
         "_quantities",
         "_quantity_values",
-        "_reporter",
         "_time",
     )  # fmt: skip
 
@@ -123,7 +136,7 @@ class OrderBook(Generic[Value]):
         self._decoder = Decoder(engine, self._prices, self._quantities, last_unnamed, floats=floats)
         self._price_values: dict[int, Value] = self._decoder.prices
         self._quantity_values: dict[int, Value] = self._decoder.quantities
-        self._reporter: Reporter | None = None
+        self.__reporter: Reporter | None = None
         self._engine = engine
         self._execute = engine.order_executor()
         self._time = engine.time
@@ -163,8 +176,8 @@ class OrderBook(Generic[Value]):
                 _ONE_COMMAND, _NEW, direction, _LIMIT_GTC, 0, INSTRUMENT, account, 0, name, 0, ticks, lots
             )
             answer = self._execute(batch, self._time)
-            if self._reporter:
-                self._reporter.add(answer, self._time)
+            if self.__reporter:
+                self.__reporter.add(answer, self._time)
             return read_order(self._decoder, answer, self._time)
 
     def market(
@@ -220,9 +233,8 @@ class OrderBook(Generic[Value]):
             answer = self._engine.execute(batch, self._time)
         else:
             answer = self._execute(pack_batch(command.pack()), self._time)
-        if self._reporter:
-            given = command.attributes
-            self._reporter.add(answer, self._time, given.stop_price if given and not given.trail else 0)
+        if self.__reporter:
+            self.__reporter.add(answer, self._time, command)
         order = read_order(self._decoder, answer, self._time)
         # The engine's reports do not tell a stop price.
         found = self._engine.order_by_id(order.order_id) if order.remaining else None
@@ -231,8 +243,8 @@ class OrderBook(Generic[Value]):
         return order
 
     def _trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
-        if self._reporter:
-            self._reporter.add(answer, self._time)
+        if self.__reporter:
+            self.__reporter.add(answer, self._time)
         has_reports = len(answer) > codec.ANSWER_HEADER_BYTES
         return read_order(self._decoder, answer, self._time).trades if has_reports else ()
 
@@ -401,7 +413,7 @@ class OrderBook(Generic[Value]):
         if not (isinstance(account, int) and account == 0):
             columns["account"] = account
         with self._lock:
-            replayer = replays.Replayer(self._engine, self._prices, self._quantities, self._decoder, self._reporter)
+            replayer = replays.Replayer(self._engine, self._prices, self._quantities, self._decoder, self.__reporter)
             try:
                 return replayer.replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
@@ -415,11 +427,11 @@ class OrderBook(Generic[Value]):
         Raises RuntimeError unless the book has ``reports=True``.
         """
         with self._lock:
-            if self._reporter is None:
+            if self.__reporter is None:
                 raise RuntimeError(
                     "take_reports: this book keeps none; use OrderBook(reports=True) or copy(reports=True)"
                 )
-            return self._reporter.take()
+            return self.__reporter.take()
 
     # --- queries ---------------------------------------------------------------------------
 
@@ -589,33 +601,23 @@ class OrderBook(Generic[Value]):
         ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are copied deeply.
         What cannot be copied, such as a file or a lock, is shared.
         """
-        twin = self._twin({})
+        twin = type(self).__new__(type(self))
+        _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
+        added_slots = {name: value for name, value in slots.items() if name not in vars(OrderBook)}
+        state, added_slots = copied((self.__getstate__(), added_slots), {id(self): twin})
+        for name, value in added_slots.items():
+            object.__setattr__(twin, name, value)
+        twin.__setstate__(state)
         if reports is not None:
             twin._switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001 - it is a book too
         return twin
 
     def _switch_reports(self, *, is_on: bool) -> None:
         if not is_on:
-            self._reporter = None
-        elif self._reporter is None:
-            self._reporter = Reporter(self._engine, self._decoder)
-            self._reporter.find_stops()
-
-    def __copy__(self) -> Self:
-        return self._twin({})
-
-    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
-        return self._twin(memo)
-
-    def _twin(self, memo: dict[int, Any]) -> Self:
-        twin = memo[id(self)] = type(self).__new__(type(self))
-        _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
-        added_slots = {name: value for name, value in slots.items() if name not in OrderBook.__slots__}
-        state, added_slots = copied((self.__getstate__(), added_slots), memo)
-        for name, value in added_slots.items():
-            object.__setattr__(twin, name, value)
-        twin.__setstate__(state)
-        return twin
+            self.__reporter = None
+        elif self.__reporter is None:
+            self.__reporter = Reporter(self._engine, self._decoder)
+            self.__reporter.find_stops()
 
     def __getstate__(self) -> dict[str, Any]:
         with self._lock:
@@ -627,8 +629,8 @@ class OrderBook(Generic[Value]):
             }
             if self._decoder.has_floats:
                 state |= {"format": _PICKLE_FORMAT, "floats": True}
-            if self._reporter:
-                state |= {"format": _PICKLE_FORMAT, "reporter": self._reporter.state()}
+            if self.__reporter:
+                state |= {"format": _PICKLE_FORMAT, "reporter": self.__reporter.state()}
             return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -638,6 +640,6 @@ class OrderBook(Generic[Value]):
         engine.restore(state["snapshot"])
         self._adopt(engine, state["last_unnamed"], floats=state.get("floats", False))
         if "reporter" in state:
-            self._reporter = Reporter(engine, self._decoder)
-            self._reporter.restore(state["reporter"])
+            self.__reporter = Reporter(engine, self._decoder)
+            self.__reporter.restore(state["reporter"])
         vars(self).update(state["attributes"])

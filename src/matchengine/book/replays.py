@@ -117,7 +117,8 @@ class Replayer:
                 outcomes.add(b"".join(notices), start)
             outcomes.add(answer, start)
             if self._reporter:
-                self._reporter.add(answer, time, _stated_stop(records))
+                (command,) = unpack_commands(records)
+                self._reporter.add(answer, time, command)
             if depth is not None:
                 write_depth(depth, start, self._engine, self._prices, self._quantities)
 
@@ -159,13 +160,6 @@ def _records(commands: Array, attributes: Array | None, start: int, end: int) ->
     if attributes is None:
         return commands[start:end].tobytes()
     return b"".join(attributes[row] + commands[row].tobytes() for row in range(start, end))
-
-
-def _stated_stop(records: bytes) -> int:
-    """The stop price of one command in ticks, or 0."""
-    (command,) = unpack_commands(records)
-    given = command.attributes
-    return given.stop_price if given and not given.trail else 0
 
 
 def _messages_of(trade_rows: Array, messages: Array) -> Array:

@@ -12,7 +12,7 @@ from typing import Any, Final, cast
 from matchengine.book.arguments import word_for
 from matchengine.book.plain_answers import NAMED_SIDES, REASON_NAMES, STATUSES, Decoder, read_trade
 from matchengine.book.records import Order, Report, ReportType
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, ReportRecord, unpack_reports
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, CommandRecord, ReportRecord, unpack_reports
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType
 
@@ -32,11 +32,13 @@ class Reporter:
         #: The ids of those that trail.
         self._trailing: set[int] = set()
 
-    def add(self, answer: bytes, time: int, stop: int = 0) -> None:
+    def add(self, answer: bytes, time: int, command: CommandRecord | None = None) -> None:
         """Report the answer to one command, or the joined notices of one step of the clock, which may be empty.
 
-        ``stop`` is the command's stop price in ticks: the engine has forgotten it if the stop was triggered at once.
+        The ``command`` is needed for its stop price, which the engine has forgotten if the stop was triggered at once.
         """
+        given = command.attributes if command else None
+        stop = given.stop_price if given and not given.trail else 0
         records = [*filter(_is_about_order, unpack_reports(answer[ANSWER_HEADER_BYTES:]))]
         fills = [each for each in records if each.exec_type == ExecType.TRADE]
         pairs = zip(fills[0::2], fills[1::2], strict=True)
