@@ -244,6 +244,7 @@ def test_the_times_of_pandas_may_be_its_index():
         ({"Price": [1, 2]}, "price is given twice"),
         ({"symbol": ["A", "B"]}, r"symbol\[1\]: 'B' follows 'A'"),
         ({"side": ["buy", None]}, r"side\[1\]: there is no value, but a new order needs a side"),
+        ({"action": ["limit", np.nan]}, r"action\[1\]: there is no value"),
         ({"action": ["limit", "cancel"]}, r"cl_ord_id\[1\]: there is no value"),
         ({"cl_ord_id": [1.0, 2.5]}, r"cl_ord_id\[1\]: 2.5 is float64, not a whole number"),
         ({"cl_ord_id": np.array([1, 2**24], "f4")}, r"cl_ord_id\[1\]: .* may have been rounded"),
@@ -279,6 +280,14 @@ def test_a_mistaken_keyword_is_named_and_no_row_is_executed(keywords, message):
     with pytest.raises((TypeError, ValueError), match=message):
         book.replay({name: cells * 100 for name, cells in ORDERS.items()}, **keywords)
     assert book.limit(BUY, 1, 1).order_id == 1
+
+
+@pytest.mark.parametrize(("cell", "error"), [(None, TypeError), (np.nan, ValueError)])
+def test_an_empty_cell_raises_the_error_of_a_single_call(cell, error):
+    with pytest.raises(error):
+        OrderBook().limit(BUY, cell, 1)
+    with pytest.raises(error):
+        OrderBook().replay([BUY], [cell], [1])
 
 
 def test_further_columns_are_left_out():

@@ -31,6 +31,10 @@ _Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
 _NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))
 
 
+class MissingValueError(TypeError, ValueError):
+    """A needed cell is empty.  In a single call, None is of the wrong type and NaN a wrong value, so this is both."""
+
+
 class Column:
     """The cells that are ``given`` for ``length`` rows, or one value for all of them.
 
@@ -82,10 +86,10 @@ class Column:
         return np.where(self.is_empty, np.array(None), cells) if self.is_empty.any() else cells
 
     def require(self, is_needed: Array, rule: str) -> None:
-        """Raise TypeError if one of these cells is empty."""
+        """Raise MissingValueError if one of these cells is empty."""
         if (is_missing := is_needed & self.is_empty).any():
             row = int(is_missing.argmax())
-            raise TypeError(f"{self.name}[{row}]: there is no value, but {rule}")
+            raise MissingValueError(f"{self.name}[{row}]: there is no value, but {rule}")
 
     def choices(self, choices: Mapping[Any, int], is_used: Array) -> Array:
         """Of words or constants."""

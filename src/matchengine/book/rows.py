@@ -111,7 +111,11 @@ def parse_rows(table: Table, prices: Scale, quantities: Scale, now: int) -> Rows
 
 
 def _actions(table: Table) -> Array:
-    actions = table["action"].choices(_ACTIONS, np.ones(table.length, bool)).astype(np.uint8)
+    every_row = np.ones(table.length, bool)
+    if "action" in table:
+        # A mapping from a feed's own words leaves the cells of its other events empty, and those are no limit orders.
+        table["action"].require(every_row, "each row needs an action if the table has this column")
+    actions = table["action"].choices(_ACTIONS, every_row).astype(np.uint8)
     is_new = actions == _NEW
     if not is_new.any():
         return actions
