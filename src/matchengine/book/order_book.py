@@ -507,12 +507,10 @@ class OrderBook(_Generic[Value]):
         The keys are ``bid_price``, ``bid_quantity``, ``bid_orders``, and the same for ``ask``.  Prices and quantities
         are the nearest floats.  Where a side has no further price level, the price is NaN, and the others are 0.
         """
-        from matchengine.book.depth_arrays import empty_depth, write_depth  # noqa: PLC0415 - NumPy is optional
+        from matchengine.book.depth_arrays import present_depth  # noqa: PLC0415 - NumPy is optional
 
-        depth = empty_depth(1, levels)
         with self._lock:
-            write_depth(depth, 0, self._engine, self._prices, self._quantities)
-        return {name: array[0] for name, array in depth.items()}
+            return present_depth(self._engine, self._prices, self._quantities, levels)
 
     def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Value]]:
         return [

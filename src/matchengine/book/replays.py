@@ -2,26 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from matchengine.book.commands import INSTRUMENT
+from msgspec import structs
+
 from matchengine.book.plain_answers import Decoder
+from matchengine.book.plain_rows import RowRunner
 from matchengine.book.records import Replay
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Scale
-from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, COMMAND_BYTES, MAX_COMMANDS, pack_batch, unpack_commands
-from matchengine.exchange.layout import KIND_TEXT_ORDERS
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, unpack_commands
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, Reason, Rule, Side
+from matchengine.exchange.types import CommandType, ExecType, Reason, Side
 from matchengine.util.extras import needs_extra
 
 with needs_extra("data"):
     import numpy as np
 
     from matchengine.book.columns import Array, parse_table_time
-    from matchengine.book.depth_arrays import empty_depth, write_depth
+    from matchengine.book.depth_arrays import empty_depth, parse_levels, row_code
     from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
     from matchengine.book.tables import Table, is_table
 
@@ -31,10 +31,13 @@ _REPORT: Final = record_type(
     ("<u4", "command instrument account"),
     ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
 )
+_REASON_NAMES: Final = {each.value: each.name for each in Reason}
 #: Floats hold every whole number below this.
 _MAX_EXACT_FLOAT: Final = 2**53
-#: So many rows fit a batch, even if each has attributes and a text.
-_MAX_LONG_ROWS: Final = MAX_COMMANDS * COMMAND_BYTES // (2 * COMMAND_BYTES + len(pack_text(0, "x" * MAX_TEXT_ID)))
+#: So many rows fit a batch of the engine, even if each has a text.  Ctrl-C takes effect between two batches.
+_BATCH_ROWS: Final = 4096
+#: A reporter skips the header of an answer.
+_NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 
 
 class Replayer:
@@ -63,11 +66,19 @@ class Replayer:
             count = int(rows.times.searchsorted(stop_time, side="right"))
             rest = rows.part(count, len(rows))
             rows = rows.part(0, count)
-        depth = None if levels is None else empty_depth(len(rows), levels)
+        code = row_code(self._engine)
+        depth = None
+        writer = None
+        if levels is not None:
+            width = parse_levels(levels, len(rows))
+            depth = empty_depth((len(rows), width))
+            writer = code.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
+        rows = structs.replace(rows, commands=self._named(rows.commands))
+        runner = code.RowRunner(self._engine, rows, writer)
         outcomes = _Outcomes(rows, self._decoder)
-        self._execute(rows, outcomes, depth)
+        self._execute(runner, rows, outcomes)
         if stop_time is not None:
-            self._advance_to(stop_time, outcomes, len(rows))
+            outcomes.add(self._advance_to(runner, stop_time, len(rows)))
         trades = outcomes.trades(np.append(rows.times, self._engine.time), self._prices, self._quantities)
         if rows.messages is not None:
             trades["message"] = _messages_of(trades["row"], rows.messages)
@@ -100,27 +111,27 @@ class Replayer:
             raise ValueError(f"time[0]: {first.times[0]} is before the book's time by then, {now}")
         return first
 
-    def _execute(self, rows: Rows, outcomes: _Outcomes, depth: dict[str, Any] | None) -> None:
-        commands = self._named(rows.commands)
-        is_row_by_row = depth is not None or self._reporter is not None
-        batches = ((row, row + 1) for row in range(len(rows))) if is_row_by_row else _batches(rows, self._engine)
-        for start, end in batches:
-            time = int(rows.times[end - 1])
+    def _execute(self, runner: RowRunner, rows: Rows, outcomes: _Outcomes) -> None:
+        for start in range(0, len(rows), _BATCH_ROWS):
+            end = min(start + _BATCH_ROWS, len(rows))
+            if rows.texts is not None:
+                runner.add_texts(b"".join(rows.texts[start:end]))
+            if self._reporter is None:
+                outcomes.add(runner.run(start, end))
+            else:
+                outcomes.add(self._run_and_report(runner, rows, start, end, self._reporter))
+
+    def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytes:
+        reports = []
+        for row, time in enumerate(rows.times[start:end].tolist(), start):
             # The reporter must see what falls due before the engine executes the command.
-            if self._reporter and time > self._engine.time:
-                self._advance_to(time, outcomes, start)
-            records = _records(commands, rows.attributes, start, end)
-            texts = b"" if rows.texts is None else b"".join(rows.texts[start:end])
-            batch = pack_batch(records, KIND_TEXT_ORDERS) + texts if texts else pack_batch(records)
-            answer = self._engine.execute(batch, time)
-            if notices := self._engine.take_notices():
-                outcomes.add(b"".join(notices), start)
-            outcomes.add(answer, start)
-            if self._reporter:
-                (command,) = unpack_commands(records)
-                self._reporter.add(answer, time, command)
-            if depth is not None:
-                write_depth(depth, start, self._engine, self._prices, self._quantities)
+            reports.append(self._advance_to(runner, time, row))
+            reports.append(runner.run(row, row + 1))
+            command = None
+            if rows.attributes is not None and rows.attributes[row]:
+                (command,) = unpack_commands(rows.attributes[row] + rows.commands[row].tobytes())
+            reporter.add(_NO_HEADER + reports[-1], time, command)
+        return b"".join(reports)
 
     def _named(self, commands: Array) -> Array:
         """With an id for each new order that has none.  The rows stay as they are, because other books may use them."""
@@ -132,34 +143,11 @@ class Replayer:
             self._decoder.last_unnamed += count
         return commands
 
-    def _advance_to(self, time: int, outcomes: _Outcomes, next_row: int) -> None:
-        self._engine.execute(pack_batch(b""), time)
-        if notices := b"".join(self._engine.take_notices()):
-            outcomes.add(notices, next_row)
-            if self._reporter:
-                self._reporter.add(notices, time)
-
-
-def _batches(rows: Rows, engine: MatchingEngine) -> Iterator[tuple[int, int]]:
-    """The rows of each batch.  A batch has one time, so it spans only times between which nothing falls due."""
-    times = rows.times
-    max_rows = MAX_COMMANDS if rows.attributes is None and rows.texts is None else _MAX_LONG_ROWS
-    # A row can itself make something due: its own expiry, the end of a volatility auction, or that of a DAY order.
-    may_fall_due_soon = rows.has_expire_times or engine.rule(INSTRUMENT, Rule.AUCTION_TIME) > 0
-    start = 0
-    while start < len(times):
-        now = int(times[start])
-        next_due = min(engine.next_end() or MAX_INT64, now - now % A_DAY + A_DAY)
-        last_time = now if may_fall_due_soon else max(now, next_due - 1)
-        end = min(int(times.searchsorted(last_time, side="right")), start + max_rows)
-        yield start, end
-        start = end
-
-
-def _records(commands: Array, attributes: Array | None, start: int, end: int) -> bytes:
-    if attributes is None:
-        return commands[start:end].tobytes()
-    return b"".join(attributes[row] + commands[row].tobytes() for row in range(start, end))
+    def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytes:
+        reports = runner.advance_to(time, next_row)
+        if reports and self._reporter:
+            self._reporter.add(_NO_HEADER + reports, time)
+        return reports
 
 
 def _messages_of(trade_rows: Array, messages: Array) -> Array:
@@ -179,16 +167,16 @@ class _Outcomes:
         #: The client id of each fill, if the table has texts.
         self._texts: list[str] | None = None if rows.texts is None else []
 
-    def add(self, answer: bytes, first_row: int) -> None:
-        reports = np.frombuffer(answer, _REPORT, offset=ANSWER_HEADER_BYTES)
+    def add(self, packed: bytes) -> None:
+        reports = np.frombuffer(packed, _REPORT)
         kinds = reports["exec_type"].copy()
-        rows = reports["command"] + first_row
+        rows = reports["command"]
         accepted = np.flatnonzero(kinds == ExecType.NEW.value)
         self.order_ids[rows[accepted]] = reports["order_id"][accepted]
-        for at in np.flatnonzero((kinds == ExecType.REJECTED.value) | (kinds == ExecType.CANCEL_REJECTED.value)):
-            self.rejections[int(rows[at])] = Reason(reports["reason"][at]).name
+        rejected = np.flatnonzero((kinds == ExecType.REJECTED.value) | (kinds == ExecType.CANCEL_REJECTED.value))
+        for row, reason in zip(rows[rejected].tolist(), reports["reason"][rejected].tolist(), strict=True):
+            self.rejections[row] = _REASON_NAMES[reason]
         fills = reports.compress(kinds == ExecType.TRADE.value)
-        fills["command"] += first_row
         self._fills += fills.tobytes()
         if self._texts is not None:
             # The engine soon forgets the text of an order that has ended.

@@ -73,7 +73,6 @@ class Rows(msgspec.Struct, frozen=True, eq=False):
     texts: Any
     messages: Any
     unexplained: Any
-    has_expire_times: bool
 
     def part(self, start: int, end: int) -> Rows:
         """These rows, without a copy of them."""
@@ -106,7 +105,6 @@ def parse_rows(table: Table, prices: Scale, quantities: Scale, now: int) -> Rows
         texts=_texts(table, commands),
         messages=table["message"].cells() if "message" in table else None,
         unexplained=table["unexplained"].wholes(_MAX_UNEXPLAINED, every_row) if "unexplained" in table else None,
-        has_expire_times=not table["expire_time"].is_empty.all(),
     )
 
 

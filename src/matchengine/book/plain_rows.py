@@ -1,0 +1,102 @@
+"""Runs the rows of a replay, and writes price levels into arrays.  ``fast_rows.pyx`` has equal results.
+
+Rules of this file.  Each row is executed at its own time, after what is due by then.  The engine's reports are returned
+without a header, and their field ``command`` is the number of a row.  For what was due, that is the row which follows.
+"""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import TYPE_CHECKING, Any, Final
+
+from matchengine.book.commands import INSTRUMENT
+from matchengine.book.scales import Scale
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, pack_batch
+from matchengine.exchange.layout import KIND_TEXT_ORDERS
+from matchengine.exchange.matching_engine import MatchingEngine
+
+if TYPE_CHECKING:
+    from matchengine.book.rows import Rows
+
+#: The field ``command`` of ``layout.REPORT``, and its offset.
+_POSITION: Final = Struct("<I")
+_POSITION_AT: Final = 4
+
+
+class DepthWriter:
+    """Fills the arrays of ``empty_depth``, whose rows have so many ``levels``."""
+
+    def __init__(
+        self, engine: MatchingEngine, prices: Scale, quantities: Scale, depth: dict[str, Any], levels: int
+    ) -> None:
+        self._engine = engine
+        self._prices = prices
+        self._quantities = quantities
+        self._depth = {name: array.reshape(-1, levels) for name, array in depth.items()}
+        self._levels = levels
+
+    def write(self, row: int) -> None:
+        """Write the present price levels into a row, with its padding."""
+        for side, levels in zip(("bid", "ask"), self._engine.depth(INSTRUMENT, self._levels), strict=True):
+            missing = self._levels - len(levels)
+            prices = [_nearest_float(ticks, self._prices) for ticks, _, _ in levels]
+            quantities = [_nearest_float(lots, self._quantities) for _, lots, _ in levels]
+            self._depth[f"{side}_price"][row] = prices + [float("nan")] * missing
+            self._depth[f"{side}_quantity"][row] = quantities + [0] * missing
+            self._depth[f"{side}_orders"][row] = [orders for _, _, orders in levels] + [0] * missing
+
+
+class RowRunner:
+    """Executes rows whose new orders all have ids.  A ``writer`` gets the price levels after each row."""
+
+    def __init__(self, engine: MatchingEngine, rows: Rows, writer: DepthWriter | None) -> None:
+        self._engine = engine
+        self._rows = rows
+        self._times: list[int] = rows.times.tolist()
+        self._writer = writer
+
+    def add_texts(self, records: bytes) -> None:
+        """Tell the engine the text ids of the next rows."""
+        self._engine.execute(pack_batch(b"", KIND_TEXT_ORDERS) + records, self._engine.time)
+
+    def advance_to(self, time: int, next_row: int) -> bytes:
+        """Move the clock, and return the reports of what was due."""
+        return self._execute(b"", time, next_row)
+
+    def run(self, start: int, end: int) -> bytes:
+        """Execute these rows, which must fit one batch, and return their reports."""
+        reports = []
+        while start < end:
+            after = self._end_of_group(start, end)
+            reports.append(self._execute(self._records(start, after), self._times[start], start))
+            if self._writer is not None:
+                self._writer.write(start)
+            start = after
+        return b"".join(reports)
+
+    def _end_of_group(self, start: int, end: int) -> int:
+        """Rows with one time are executed together, unless each needs its own price levels or attributes."""
+        after = start + 1
+        if self._writer is None and self._rows.attributes is None:
+            while after < end and self._times[after] == self._times[start]:
+                after += 1
+        return after
+
+    def _records(self, start: int, end: int) -> bytes:
+        attributes = b"" if self._rows.attributes is None else self._rows.attributes[start]
+        return attributes + bytes(self._rows.commands[start:end].tobytes())
+
+    def _execute(self, records: bytes, time: int, first_row: int) -> bytes:
+        answer = self._engine.execute(pack_batch(records), time)
+        notices = b"".join(self._engine.take_notices())
+        reports = bytearray(notices[ANSWER_HEADER_BYTES:] + answer[ANSWER_HEADER_BYTES:])
+        for at in range(_POSITION_AT, len(reports), REPORT_BYTES):
+            (position,) = _POSITION.unpack_from(reports, at)
+            _POSITION.pack_into(reports, at, first_row + position)
+        return bytes(reports)
+
+
+def _nearest_float(count: int, scale: Scale) -> float:
+    # A division of two integers rounds only once.
+    nearest: float = count * scale.units / 10**scale.decimals
+    return nearest
