@@ -41,15 +41,6 @@ from matchengine.errors import (
     UnstorableStateError,
     WrongClusterError,
 )
-from matchengine.replication.contracts.backend import EngineStatus
-from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.contracts.state_machine import Hashable, Interruptible, Leveled, Queryable, StateMachine
-from matchengine.replication.machines.machine import Machine, query
-from matchengine.replication.machines.migrations import migration
-from matchengine.replication.machines.timers import timer
-from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
-from matchengine.replication.raft.types import Entry, Role
-from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 
 if TYPE_CHECKING:
     from matchengine.book.order_book import OrderBook
@@ -57,8 +48,23 @@ if TYPE_CHECKING:
     from matchengine.replication.client.channel_pool import ClusterIdentity
     from matchengine.replication.client.client import Client, MachineClient
     from matchengine.replication.config import NodeConfig
+    from matchengine.replication.contracts.backend import EngineStatus
+    from matchengine.replication.contracts.levels import Levels
+    from matchengine.replication.contracts.state_machine import (
+        Hashable,
+        Interruptible,
+        Leveled,
+        Queryable,
+        StateMachine,
+    )
     from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.replication.machines.machine import Machine, query
+    from matchengine.replication.machines.migrations import migration
+    from matchengine.replication.machines.timers import timer
     from matchengine.replication.node import Node
+    from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+    from matchengine.replication.raft.types import Entry, Role
+    from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
     from matchengine.replication.restoring import restore
     from matchengine.venue.client import fundings
     from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -141,19 +147,36 @@ _LAZY = {
     "BlockingClient": "matchengine.replication.client.blocking",
     "Client": "matchengine.replication.client.client",
     "ClusterIdentity": "matchengine.replication.client.channel_pool",
+    "EngineStatus": "matchengine.replication.contracts.backend",
+    "Entry": "matchengine.replication.raft.types",
     "ExchangeClient": "matchengine.venue.client.exchange",
     "ExchangeReader": "matchengine.venue.client.exchange",
+    "FAST": "matchengine.replication.raft.settings",
+    "HASHICORP": "matchengine.replication.raft.settings",
+    "Hashable": "matchengine.replication.contracts.state_machine",
+    "Interruptible": "matchengine.replication.contracts.state_machine",
+    "Leveled": "matchengine.replication.contracts.state_machine",
+    "Levels": "matchengine.replication.contracts.levels",
+    "Machine": "matchengine.replication.machines.machine",
     "MachineClient": "matchengine.replication.client.client",
     "Node": "matchengine.replication.node",
     "NodeConfig": "matchengine.replication.config",
     "OrderBook": "matchengine.book.order_book",
+    "Queryable": "matchengine.replication.contracts.state_machine",
     "RaftNode": "matchengine.replication.host.raft_node",
+    "Role": "matchengine.replication.raft.types",
+    "SnapshotPolicy": "matchengine.replication.replica.snapshot_policy",
+    "StateMachine": "matchengine.replication.contracts.state_machine",
+    "Timing": "matchengine.replication.raft.settings",
+    "migration": "matchengine.replication.machines.migrations",
+    "query": "matchengine.replication.machines.machine",
     "restore": "matchengine.replication.restoring",
+    "timer": "matchengine.replication.machines.timers",
 }
 
 
 def __getattr__(name: str) -> Any:
-    """Import what needs gRPC only when it is asked for: the pure core must not pull it in."""
+    """Import a name only when it is asked for: the pure core must not pull in gRPC, nor an order book Raft."""
     if name == "__version__":
         from importlib.metadata import version  # noqa: PLC0415 - it takes a tenth of the start of a command
 

@@ -208,6 +208,7 @@ def test_a_book_needs_no_grpc_thread_file_or_socket():
     program = """
 import sys, threading
 from matchengine import BUY, DAY, OrderBook
+import matchengine.exchange.reference.books  # without the kernel, the first book imports this
 events = []
 sys.addaudithook(lambda event, _: events.append(event))
 OrderBook().copy().limit(BUY, 1, 1, time_in_force=DAY)

@@ -49,7 +49,6 @@ from matchengine.exchange.instruments import (
     split_listing,
 )
 from matchengine.exchange.recent_trades import converted_trades, only_median
-from matchengine.exchange.reference.books import ReferenceBooks
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, bounded_chunks, encode_head, encode_header
 from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.treasury import Treasury
@@ -129,8 +128,12 @@ class MatchingEngine(EngineQueries):
         self._adopt(self._new_books(level), State())
 
     def _new_books(self, level: int) -> Books:
-        books = compiled.Kernel if self._has_kernel and level >= levels.KERNEL_LEVEL else ReferenceBooks
-        return books(level, self._seed, self._is_recorded)
+        if self._has_kernel and level >= levels.KERNEL_LEVEL:
+            return compiled.Kernel(level, self._seed, self._is_recorded)
+        # Most programs never use the reference book, and it would add a tenth to the import of an order book.
+        from matchengine.exchange.reference.books import ReferenceBooks  # noqa: PLC0415
+
+        return ReferenceBooks(level, self._seed, self._is_recorded)
 
     def _use(self, books: Books, futures: State) -> None:
         self._books = books
@@ -160,7 +163,12 @@ class MatchingEngine(EngineQueries):
     @property
     def is_on_kernel(self) -> bool:
         """Whether the kernel has the orders now, and not the reference book."""
-        return self._has_kernel and not isinstance(self._books, ReferenceBooks)
+        return self._has_kernel and isinstance(self._books, compiled.Kernel)
+
+    @property
+    def kernel(self) -> Books | None:
+        """The kernel if it has the orders, for compiled callers.  A restore replaces it."""
+        return self._books if self.is_on_kernel else None
 
     # --- batches -----------------------------------------------------------------------------
 
