@@ -1,7 +1,7 @@
 """The books in Cython, for the machine levels from ``KERNEL_LEVEL`` on; the reference book defines what they do.
 
-``kernel.pyx`` is what Python sees.  The ``.pxd`` files are modules of inline functions, which are compiled into it.
-Each imports only those above it in this list:
+``kernel.pyx`` is what Python sees, and ``kernel.pxd`` what other compiled modules see.  The other ``.pxd`` files are
+modules of inline functions, which are compiled into it.  Each imports only those above it in this list:
 
 * data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
 * lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``
@@ -11,7 +11,8 @@ Each imports only those above it in this list:
 * ``lookahead`` prefetches the rows of the next commands, and ``commands`` decodes a batch and runs all this
 * ``chunks`` turns the output of a batch into bytes
 * snapshots: ``freeze`` writes their records, ``blocks`` frames those, and ``load`` reads them
-* between batches: ``admin`` makes the engine's changes, ``views`` answers queries, and ``invariants`` checks the state
+* between batches: ``admin`` makes the engine's changes, ``views`` answers queries, ``clone`` copies the state, and
+  ``invariants`` checks it
 
 Words that all files use:
 

@@ -6,7 +6,8 @@ from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport (
-    admin, blocks, book, check, chunks, commands, freeze, invariants, load, names, recent_trades, rules, texts, views,
+    admin, blocks, book, check, chunks, clone, commands, freeze, invariants, load, names, recent_trades, rules, texts,
+    views,
 )
 from matchengine.exchange.kernel.blocks cimport COUNTED, PLAIN, SIZED, Framing, counted, packed_count
 from matchengine.exchange.kernel.codes cimport *
@@ -29,12 +30,6 @@ cdef enum:
 
 @cython.final
 cdef class Kernel:
-    cdef State state
-    # The batch under way, and the chunks that it has filled.
-    cdef bytes batch
-    cdef list reports, full_reports, updates
-    cdef tuple notices
-
     def __cinit__(self, int level, uint64_t seed, bint is_recorded):
         self.state.level, self.state.is_recorded = level, is_recorded
         open_state(&self.state, seed)
@@ -56,24 +51,46 @@ cdef class Kernel:
             texts.forget(&self.state, count)
         return count >= 0
 
+    cdef int run(self, const Command* first, size_t count, int64_t time, Reports* reports) except -1:
+        cdef Output* output = &self.state.reports
+        self._begin(first, count, time, 0)
+        self._step(INT64_MAX)
+        self._forget_changes()
+        if self.reports:
+            self.joined_reports = b"".join(chunks.take(output, self.reports))
+            reports.first = <const Report*> PyBytes_AsString(self.joined_reports)
+            reports.count = len(self.joined_reports) // sizeof(Report)
+            return 0
+        self.joined_reports = None
+        reports.first = <const Report*> output.start
+        reports.count = (output.end - output.start) // sizeof(Report)
+        output.end = output.start
+        return 0
+
     def execute(self, bytes batch not None, int64_t time):
         self.begin(batch, time, 0)
-        self.step(INT64_MAX)
-        self._take_changes([], [])
-        cdef tuple answer = chunks.take_answer(&self.state.reports, self.reports, time)
-        return answer[0] if len(answer) == 1 else b"".join(answer)
+        self._step(INT64_MAX)
+        self._forget_changes()
+        return b"".join(chunks.take_answer(&self.state.reports, self.reports, time))
 
-    cpdef begin(self, bytes batch, int64_t time, uint64_t index):
-        cdef State* state = &self.state
+    def begin(self, bytes batch not None, int64_t time, uint64_t index):
         if len(batch) % sizeof(Command) != sizeof(BatchHeader):
             raise ValueError(f"batch: {len(batch)} bytes are not a header and whole commands")
-        self.batch, self.notices, state.time, state.index = batch, (), time, index
-        state.is_from_operator = (<const BatchHeader*> PyBytes_AsString(batch)).kind == KIND_RULES
-        state.is_cleared = state.is_unlimited = False
+        self.batch = batch
+        self._begin(_first_command(batch), len(batch) // sizeof(Command), time, index)
+        self.state.is_from_operator = (<const BatchHeader*> PyBytes_AsString(batch)).kind == KIND_RULES
+
+    cdef void _begin(self, const Command* first, size_t count, int64_t time, uint64_t index) noexcept:
+        cdef State* state = &self.state
+        self.batch_end = first + count
+        self.notices = ()
+        state.time = time
+        state.index = index
+        state.is_from_operator = state.is_cleared = state.is_unlimited = False
         commands.begin(state)
         # What has come about by time is not in the answer, because the sender has nothing to do with it.
-        state.unread = state.unfetched = _first_command(batch)
-        state.end = state.unread if state.tasks else _end_of(batch)
+        state.unread = state.unfetched = first
+        state.end = first if state.tasks else self.batch_end
 
     def begin_cleared(self, batch, time, index, clearance):
         self.begin(batch, time, index)
@@ -90,7 +107,10 @@ cdef class Kernel:
     def count_message(self, uint32_t account, int64_t time):
         return check.count_message(account_at(&self.state, names.find_account(&self.state, account)), time)
 
-    cpdef step(self, int64_t work):
+    def step(self, int64_t work):
+        return self._step(work)
+
+    cdef bint _step(self, int64_t work) except -1:
         cdef State* state = &self.state
         cdef bint is_done
         state.work = work
@@ -102,7 +122,7 @@ cdef class Kernel:
             chunks.close_if_full(&state.updates, self.updates)
             if is_done and state.is_expiring:
                 self.notices = chunks.take_answer(&state.reports, self.reports, state.time)
-                state.is_expiring, state.end = False, _end_of(self.batch)
+                state.is_expiring, state.end = False, self.batch_end
             elif is_done:
                 return True
         return False
@@ -110,24 +130,28 @@ cdef class Kernel:
     def finish(self):
         cdef State* state = &self.state
         cdef list phases = [], sequences = []
-        self._take_changes(phases, sequences)
-        full_reports = chunks.take(&state.full_reports, self.full_reports)
-        updates = chunks.take(&state.updates, self.updates)
-        answer = chunks.take_answer(&state.reports, self.reports, state.time)
-        return BatchOutcome(answer, self.notices, full_reports, updates, phases, sequences)
-
-    cdef _take_changes(self, list phases, list sequences):
-        cdef State* state = &self.state
         cdef const Change* change
         cdef uint32_t slot
         for slot in range(1, state.pools.phases.used):
             change = <const Change*> row_at(&state.pools.phases, slot)
             phases.append((change.instrument, change.value))
+        if state.is_recorded:
+            for slot in range(1, state.pools.sequences.used):
+                change = <const Change*> row_at(&state.pools.sequences, slot)
+                sequences.append((change.instrument, change.value, instrument_at(state, change.instrument).sequence))
+        self._forget_changes()
+        full_reports = chunks.take(&state.full_reports, self.full_reports)
+        updates = chunks.take(&state.updates, self.updates)
+        answer = chunks.take_answer(&state.reports, self.reports, state.time)
+        return BatchOutcome(answer, self.notices, full_reports, updates, phases, sequences)
+
+    cdef void _forget_changes(self) noexcept:
+        cdef State* state = &self.state
+        cdef const Change* change
+        cdef uint32_t slot
         for slot in range(1, state.pools.sequences.used):
             change = <const Change*> row_at(&state.pools.sequences, slot)
             instrument_at(state, change.instrument).is_reported = False
-            if state.is_recorded:
-                sequences.append((change.instrument, change.value, instrument_at(state, change.instrument).sequence))
         clear_pool(&state.pools.phases)
         clear_pool(&state.pools.sequences)
 
@@ -276,6 +300,11 @@ cdef class Kernel:
         freeze.copy_state(&frozen.state, &self.state)
         frozen.state.time = time
         return frozen
+
+    def clone(self):
+        cdef Kernel twin = Kernel(self.state.level, 0, self.state.is_recorded)
+        clone.fill(&twin.state, &self.state)
+        return twin
 
     def bytes_to_copy(self):
         return sum([pool_bytes(pool_at(&self.state, number)) for number in range(pool_count())])
@@ -461,10 +490,6 @@ cdef class Kernel:
 
 cdef inline const Command* _first_command(bytes batch) noexcept:
     return <const Command*> (PyBytes_AsString(batch) + sizeof(BatchHeader))
-
-
-cdef inline const Command* _end_of(bytes batch) noexcept:
-    return _first_command(batch) + len(batch) // sizeof(Command)
 
 
 cdef bint _is_granted(granted, uint32_t account) except -1:

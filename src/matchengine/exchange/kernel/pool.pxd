@@ -122,14 +122,20 @@ cdef inline void clear_pool(Pool* pool) noexcept:
 
 # --- indexes ---------------------------------------------------------------------------------
 
-cdef inline int grow_index(Index* index, const Pool* pool) except -1:
-    """Follow the growth of a pool."""
+cdef inline int reserve_index(Index* index, const Pool* pool) except -1:
+    """Make room for all rows that a pool has room for."""
     if index.capacity < pool.capacity:
         index.links = <Link*> resized(index.links, pool.capacity * sizeof(Link))
         index.heads = <uint32_t*> resized(index.heads, _buckets_for(pool.capacity) * sizeof(uint32_t))
         index.capacity = pool.capacity
         if not index.buckets:
             index.heads[0], index.buckets = 0, 1
+    return 0
+
+
+cdef inline int grow_index(Index* index, const Pool* pool) except -1:
+    """Follow the growth of a pool."""
+    reserve_index(index, pool)
     while index.buckets < _buckets_for(pool.used):
         _split(index)
     return 0
