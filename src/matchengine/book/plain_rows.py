@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.scales import Scale
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, pack_batch
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, COMMAND_BYTES, REPORT_BYTES, pack_batch
 from matchengine.exchange.layout import KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
 
@@ -52,6 +52,7 @@ class RowRunner:
     def __init__(self, engine: MatchingEngine, rows: Rows, writer: DepthWriter | None) -> None:
         self._engine = engine
         self._rows = rows
+        self._commands = memoryview(rows.commands.view("u1"))
         self._times: list[int] = rows.times.tolist()
         self._writer = writer
 
@@ -59,20 +60,20 @@ class RowRunner:
         """Tell the engine the text ids of the next rows."""
         self._engine.execute(pack_batch(b"", KIND_TEXT_ORDERS) + records, self._engine.time)
 
-    def advance_to(self, time: int, next_row: int) -> bytes:
+    def advance_to(self, time: int, next_row: int) -> bytearray:
         """Move the clock, and return the reports of what was due."""
         return self._execute(b"", time, next_row)
 
-    def run(self, start: int, end: int) -> bytes:
+    def run(self, start: int, end: int) -> bytearray:
         """Execute these rows, which must fit one batch, and return their reports."""
-        reports = []
+        reports = bytearray()
         while start < end:
             after = self._end_of_group(start, end)
-            reports.append(self._execute(self._records(start, after), self._times[start], start))
+            reports += self._execute(self._records(start, after), self._times[start], start)
             if self._writer is not None:
                 self._writer.write(start)
             start = after
-        return b"".join(reports)
+        return reports
 
     def _end_of_group(self, start: int, end: int) -> int:
         """Rows with one time are executed together, unless each needs its own price levels or attributes."""
@@ -84,16 +85,16 @@ class RowRunner:
 
     def _records(self, start: int, end: int) -> bytes:
         attributes = b"" if self._rows.attributes is None else self._rows.attributes[start]
-        return attributes + bytes(self._rows.commands[start:end].tobytes())
+        return attributes + self._commands[start * COMMAND_BYTES : end * COMMAND_BYTES]
 
-    def _execute(self, records: bytes, time: int, first_row: int) -> bytes:
+    def _execute(self, records: bytes, time: int, first_row: int) -> bytearray:
         answer = self._engine.execute(pack_batch(records), time)
         notices = b"".join(self._engine.take_notices())
         reports = bytearray(notices[ANSWER_HEADER_BYTES:] + answer[ANSWER_HEADER_BYTES:])
         for at in range(_POSITION_AT, len(reports), REPORT_BYTES):
             (position,) = _POSITION.unpack_from(reports, at)
             _POSITION.pack_into(reports, at, first_row + position)
-        return bytes(reports)
+        return reports
 
 
 def _nearest_float(count: int, scale: Scale) -> float:

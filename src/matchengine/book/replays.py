@@ -121,29 +121,31 @@ class Replayer:
             else:
                 outcomes.add(self._run_and_report(runner, rows, start, end, self._reporter))
 
-    def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytes:
-        reports = []
+    def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytearray:
+        reports = bytearray()
         for row, time in enumerate(rows.times[start:end].tolist(), start):
             # The reporter must see what falls due before the engine executes the command.
-            reports.append(self._advance_to(runner, time, row))
-            reports.append(runner.run(row, row + 1))
+            reports += self._advance_to(runner, time, row)
+            answer = runner.run(row, row + 1)
+            reports += answer
             command = None
             if rows.attributes is not None and rows.attributes[row]:
                 (command,) = unpack_commands(rows.attributes[row] + rows.commands[row].tobytes())
-            reporter.add(_NO_HEADER + reports[-1], time, command)
-        return b"".join(reports)
+            reporter.add(_NO_HEADER + answer, time, command)
+        return reports
 
     def _named(self, commands: Array) -> Array:
         """With an id for each new order that has none.  The rows stay as they are, because other books may use them."""
         is_unnamed = (commands["type"] == CommandType.NEW.value) & (commands["cl_ord_id"] == 0)
         if count := int(is_unnamed.sum()):
-            commands = commands.copy()
+            # NumPy would copy records field by field, which is several times as slow.
+            commands = commands.view(np.uint8).copy().view(commands.dtype)
             first_name = np.uint64(self._decoder.last_unnamed + 1)
             commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
             self._decoder.last_unnamed += count
         return commands
 
-    def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytes:
+    def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytearray:
         reports = runner.advance_to(time, next_row)
         if reports and self._reporter:
             self._reporter.add(_NO_HEADER + reports, time)
@@ -167,7 +169,7 @@ class _Outcomes:
         #: The client id of each fill, if the table has texts.
         self._texts: list[str] | None = None if rows.texts is None else []
 
-    def add(self, packed: bytes) -> None:
+    def add(self, packed: bytearray) -> None:
         reports = np.frombuffer(packed, _REPORT)
         kinds = reports["exec_type"].copy()
         rows = reports["command"]
@@ -177,7 +179,7 @@ class _Outcomes:
         for row, reason in zip(rows[rejected].tolist(), reports["reason"][rejected].tolist(), strict=True):
             self.rejections[row] = _REASON_NAMES[reason]
         fills = reports.compress(kinds == ExecType.TRADE.value)
-        self._fills += fills.tobytes()
+        self._fills += fills.view(np.uint8).data
         if self._texts is not None:
             # The engine soon forgets the text of an order that has ended.
             ids = zip(fills["account"].tolist(), fills["cl_ord_id"].astype(np.uint64).tolist(), strict=True)
