@@ -1,8 +1,8 @@
 """Checks a column of a replay, and converts it to the engine's numbers.
 
-Rules of this file.  NumPy converts the numbers that are plainly right.  Every other value goes through the check of a
-single argument, once for all its cells, so a column accepts the same values, and has the same errors.  The columns of
-pandas, Polars and Arrow are known by their methods; none of these packages is imported.
+Rules of this file.  The numbers that are plainly right are converted together.  Every other value goes through the
+check of a single argument, once for all its cells, so a column accepts the same values, and has the same errors.  The
+columns of pandas, Polars and Arrow are known by their methods; none of these packages is imported.
 """
 
 from __future__ import annotations
@@ -10,8 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import time, timedelta
-from decimal import Decimal
+from decimal import Context, Decimal, InvalidOperation, Overflow, Rounded
 from functools import partial
+from itertools import repeat
+from operator import is_
 from types import NoneType
 from typing import Any, Final, TypeAlias
 
@@ -24,11 +26,12 @@ from matchengine.exchange.types import MAX_INT64
 Array: TypeAlias = np.ndarray[Any, Any]
 #: Takes the field for errors, and a value.
 _Parser: TypeAlias = Callable[[str, Any], int]
-#: Takes an array of numbers.  Returns the engine's numbers, and where those are plainly right.
+#: Takes an array of cells.  Returns the engine's numbers, and where those are plainly right.
 _Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
 
 #: The methods that find and drop empty cells in pandas, Polars and Arrow.
 _NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))
+_MAX_DIGITS: Final = len(str(MAX_INT64))
 
 
 class MissingValueError(TypeError, ValueError):
@@ -57,7 +60,7 @@ class Column:
             is_empty = values != values  # noqa: PLR0124 - NaN and NaT
             values = _spread(values, is_null, 0)
         else:
-            is_empty = np.fromiter(map(_is_empty, values), bool, len(values))[codes]
+            is_empty = _are_empty(values)[codes]
             codes = _spread(codes, is_null, 0)
         self._values = values
         self._codes = codes
@@ -107,6 +110,9 @@ class Column:
         """Of prices or quantities."""
 
         def shortcut(cells: Array) -> tuple[Array, Array]:
+            if cells.dtype.kind == "O":
+                counts = _exact_counts(cells.tolist(), scale)
+                return counts, counts > 0
             is_float = cells.dtype.kind == "f"
             steps = cells.astype(np.float64, copy=False) / scale.float_step
             whole = np.rint(steps)
@@ -115,7 +121,7 @@ class Column:
                 is_plain &= steps == whole
             return whole, is_plain & (whole > 0)
 
-        return self._numbers(is_used, scale.count, shortcut)
+        return self._numbers(is_used, scale.count, shortcut, kinds="iufO")
 
     def flags(self, is_used: Array) -> Array:
         """Of True and False."""
@@ -143,25 +149,26 @@ class Column:
         if self._is_one_value:
             return is_used * np.uint64(parse(self.name, self._values[0]))
         if self._codes is not None:
-            return self._parse_each_value(self._codes, is_used, parse)
-        numbers = np.zeros(len(is_used), np.uint64)
-        if self._values.dtype.kind in kinds:
-            with np.errstate(invalid="ignore", over="ignore"):
-                plain, is_plain = shortcut(self._values)
-            np.copyto(numbers, plain, casting="unsafe", where=is_plain & is_used)
-            is_used &= ~is_plain
-        rows = np.flatnonzero(is_used).tolist()
+            return self._convert_each_value(self._codes, is_used, parse, partial(_plain_numbers, shortcut, kinds))
+        numbers, is_plain = _plain_numbers(shortcut, kinds, self._values)
+        numbers *= is_used
+        rows = np.flatnonzero(is_used & ~is_plain).tolist()
         numbers[rows] = [parse(self.field(row), self._values[row]) for row in rows]
         return numbers
 
-    def _parse_each_value(self, codes: Array, is_used: Array, parse: _Parser) -> Array:
-        rows = np.flatnonzero(is_used)
-        first_rows = np.full(len(self._values), len(codes))
-        np.minimum.at(first_rows, codes[rows], rows)
+    def _convert_each_value(self, codes: Array, is_used: Array, parse: _Parser, shortcut: _Shortcut) -> Array:
+        used = np.flatnonzero(np.bincount(codes[is_used]))
         numbers = np.zeros(len(self._values), np.uint64)
-        for row in np.sort(first_rows[first_rows < len(codes)]).tolist():
-            numbers[codes[row]] = parse(self.field(row), self._values[codes[row]])
-        result: Array = numbers[codes] * is_used
+        numbers[used], is_plain = shortcut(_typed(self._values[used]))
+        others = used[~is_plain]
+        with suppress(TypeError, ValueError):
+            numbers[others] = [*map(parse, repeat(self.name), self._values[others])]
+            result: Array = numbers[codes] * is_used
+            return result
+        # Only an error needs the number of its row, and it should be that of the first wrong cell.
+        rows = np.flatnonzero(is_used).tolist()
+        result = np.zeros(len(codes), np.uint64)
+        result[rows] = [parse(self.field(row), self.cell(row)) for row in rows]
         return result
 
 
@@ -193,6 +200,42 @@ def parse_table_time(field: str, value: Any) -> int:
     return parse_time(field, _whole(field, value))
 
 
+def _plain_numbers(shortcut: _Shortcut, kinds: str, cells: Array) -> tuple[Array, Array]:
+    """The results of a shortcut that takes these ``kinds`` of arrays, with 0 for the cells that are not plain."""
+    numbers = np.zeros(len(cells), np.uint64)
+    if cells.dtype.kind not in kinds:
+        return numbers, np.zeros(len(cells), bool)
+    with np.errstate(invalid="ignore", over="ignore"):
+        plain, is_plain = shortcut(cells)
+    np.copyto(numbers, plain, casting="unsafe", where=is_plain)
+    return numbers, is_plain
+
+
+def _typed(values: Array) -> Array:
+    """Objects as an array of numbers, if all are floats or all are integers that fit."""
+    types = set(map(type, values))
+    if types == {float}:
+        return values.astype(np.float64)
+    if types == {int}:
+        with suppress(OverflowError):
+            return values.astype(np.int64)
+    return values
+
+
+def _exact_counts(values: list[Any], scale: Scale) -> Array:
+    """The steps in each decimal or text; only zeros unless all are whole multiples of the step."""
+    if set(map(type, values)) <= {Decimal, str}:
+        # It raises an error instead of rounding, and for more digits than the engine's numbers have.
+        context = Context(prec=_MAX_DIGITS, Emin=0, Emax=_MAX_DIGITS, traps=[InvalidOperation, Overflow, Rounded])
+        step = Decimal(f"{scale.units}e-{scale.decimals}")
+        with suppress(ArithmeticError, ValueError):
+            steps = [*map(context.divide, map(Decimal, values), repeat(step))]
+            counts = [*map(int, steps)]
+            if counts == steps:
+                return np.array(counts, np.int64)
+    return np.zeros(len(values), np.int64)
+
+
 def _plain_wholes(cells: Array, lowest: int, highest: int) -> tuple[Array, Array]:
     if cells.dtype.kind in "mM":
         nanoseconds = cells.astype(f"{cells.dtype.kind}8[ns]")
@@ -220,6 +263,15 @@ def _whole(field: str, value: Any) -> Any:
     return int(value)
 
 
+def _are_empty(values: Array) -> Array:
+    types = set(map(type, values)) - {NoneType}
+    if types <= {str}:
+        return ~values.astype(bool)
+    if types <= {int, Decimal}:
+        return np.fromiter(map(is_, values, repeat(None)), bool, len(values))
+    return np.fromiter(map(_is_empty, values), bool, len(values))
+
+
 def _is_empty(value: Any) -> bool:
     if isinstance(value, str):
         return not value
@@ -232,6 +284,10 @@ def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
     """Where the nulls are, and the other cells.  With the nulls, NumPy would round large integers to floats."""
     if isinstance(column, np.ma.MaskedArray):
         return np.ma.getmaskarray(column), column.compressed()
+    # Polars would make an object of each text or decimal.  It needs Arrow's package to hand over its memory.
+    if hasattr(column, "to_arrow") and str(getattr(column, "dtype", "")).startswith(("String", "Decimal")):
+        with suppress(ImportError):
+            column = column.to_arrow()
     # Arrow cannot drop cells from this type, in which Polars hands over its texts.
     if str(getattr(column, "type", "")) == "string_view":
         column = column.cast("large_string")
@@ -256,7 +312,7 @@ def _encoded(column: Any) -> tuple[Array, Array | None]:
         whole = column.combine_chunks() if hasattr(column, "combine_chunks") else column
         with suppress(NotImplementedError):
             encoded = whole.dictionary_encode()
-            return _objects(encoded.dictionary.to_pylist()), np.asarray(encoded.indices)
+            return _objects(_arrow_values(encoded.dictionary)), np.asarray(encoded.indices)
     if getattr(getattr(column, "dtype", None), "tz", None):
         return np.asarray(column, f"datetime64[{column.dtype.unit}]"), None
     # NumPy would give the cells of a mixed list one type, and so turn True into 1, or round a large integer.
@@ -268,6 +324,14 @@ def _encoded(column: Any) -> tuple[Array, Array | None]:
     if array.dtype.kind == "b":
         return _objects([np.False_, np.True_]), array.astype(np.uint8)
     return (array, None) if array.dtype.kind in "iufmM" else _different_values(array.tolist())
+
+
+def _arrow_values(array: Any) -> list[Any]:
+    # Arrow itself takes three times as long to make a Decimal.
+    if str(array.type).startswith("decimal"):
+        return [*map(Decimal, array.cast("string").to_pylist())]
+    values: list[Any] = array.to_pylist()
+    return values
 
 
 def _different_values(cells: list[Any]) -> tuple[Array, Array]:

@@ -234,9 +234,11 @@ def _texts(table: Table, commands: Array) -> Array | None:
     if not (table["cl_ord_id"].has_texts or table["new_cl_ord_id"].has_texts):
         return None
     texts = np.full(table.length, b"", object)
-    for row in np.flatnonzero(commands["cl_ord_id"] >= FIRST_TEXT).tolist():
-        name = "cl_ord_id" if commands["type"][row] == CommandType.NEW.value else "new_cl_ord_id"
-        texts[row] = pack_text(int(commands["account"][row]), table[name].cell(row))
+    has_text = commands["cl_ord_id"] >= FIRST_TEXT
+    is_new = commands["type"] == CommandType.NEW.value
+    for name, is_used in (("cl_ord_id", has_text & is_new), ("new_cl_ord_id", has_text & ~is_new)):
+        records = map(pack_text, commands["account"][is_used].tolist(), table[name].cells()[is_used])
+        texts[is_used] = np.fromiter(records, object)
     return texts
 
 
