@@ -11,7 +11,6 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from matchengine import BUY, DAY, FOK, IOC, SELL, OrderBook
-from matchengine.book import plain_answers
 from matchengine.exchange.types import A_DAY
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
@@ -105,7 +104,6 @@ def test_plain_python_gives_the_same_results(monkeypatch):
 
     compiled = results()
     monkeypatch.setattr("matchengine.exchange.matching_engine.IS_COMPILED", False)
-    monkeypatch.setattr("matchengine.book.order_book.read_order", plain_answers.read_order)
     assert results() == compiled
 
 

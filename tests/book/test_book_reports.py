@@ -13,7 +13,6 @@ from tests.book.stored_books import STORED, varied_book
 from tests.book.test_book_equivalence import call_of, columns_of, random_call
 
 from matchengine import BUY, DAY, SELL, OrderBook
-from matchengine.book import plain_answers
 from matchengine.book.records import ReportType
 from matchengine.exchange.types import A_DAY
 
@@ -125,7 +124,6 @@ def test_the_histories_have_every_kind_of_report():
 
 def test_plain_python_reports_as_completely(monkeypatch):
     monkeypatch.setattr("matchengine.exchange.matching_engine.IS_COMPILED", False)
-    monkeypatch.setattr("matchengine.book.order_book.read_order", plain_answers.read_order)
     follow(1, 400)
 
 

@@ -17,7 +17,6 @@ import pytest
 from tests.book.stored_books import STORED, sequel, varied_book
 
 from matchengine import BUY, DAY, FOK, GTC, IOC, SELL, OrderBook
-from matchengine.book import plain_answers
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -25,7 +24,6 @@ from matchengine.v1 import exchange_pb2 as pb
 def book(request, monkeypatch):
     if request.param == "plain":
         monkeypatch.setattr("matchengine.exchange.matching_engine.IS_COMPILED", False)
-        monkeypatch.setattr("matchengine.book.order_book.read_order", plain_answers.read_order)
     return OrderBook()
 
 

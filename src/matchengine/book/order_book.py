@@ -1,54 +1,56 @@
 """An order book in the caller's process, on the engine that the nodes run.
 
-Rules of this file.  All arguments are checked before the engine sees any of them.  Each call holds the book's lock
-while it uses the engine.  Pickles name this module and hold a snapshot of the engine, so both stay readable.
+Rules of this file.  The class and its methods are plain Python, also where the work is compiled, so that subclasses,
+mocks and ``help`` see nothing unusual.  The state is all in one ``PlainCalls``, whose lock each call holds while it
+uses the engine.  Pickles name this module and hold a snapshot of the engine, so both stay readable.
 """
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Collection, Mapping
+import copyreg
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from copy import deepcopy
 from datetime import datetime
 from decimal import Decimal
+from functools import partial, update_wrapper
+from operator import attrgetter
 from types import GenericAlias
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
-
-from msgspec import structs
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, TypeVar, Unpack, cast, overload
 
 from matchengine.book import arguments
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
-from matchengine.book.commands import INSTRUMENT, Commands
+from matchengine.book.commands import INSTRUMENT
 from matchengine.book.copies import copied
-from matchengine.book.plain_answers import NAMED_SIDES, Decoder
-from matchengine.book.records import Depth, Order, PriceLevel, Replay, Report, Trade, Uncrossing, Value
+from matchengine.book.plain_answers import NAMED_SIDES
+from matchengine.book.plain_calls import PlainCalls
+from matchengine.book.records import Depth, Order, Replay, Report, Trade, Uncrossing, Value
 from matchengine.book.reports import Reporter
-from matchengine.book.scales import Number, parse_scale, shared_scale, shown
+from matchengine.book.scales import Number, parse_scale
 from matchengine.errors import NewerVersionError
-from matchengine.exchange import codec, layout
-from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
-from matchengine.exchange.codec import CommandRecord, pack_batch, pack_header_and_command
+from matchengine.exchange import codec
+from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.queries import Level, OpenOrder
-from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Phase, Rule, TimeInForce
-from matchengine.venue.client.order_constants import BUY, SELL
+from matchengine.exchange.types import CommandType, Phase, Rule
 
-if TYPE_CHECKING:
-    from matchengine.book.plain_answers import read_order
-else:
-    try:
-        from matchengine.book.fast_answers import read_order
-    except ImportError:
-        from matchengine.book.plain_answers import read_order
+#: The calls of a book whose orders are in the kernel.
+KernelCalls: type[PlainCalls[Any]] = PlainCalls
+with suppress(ImportError):
+    from matchengine.book.fast_calls import FastCalls
+
+    KernelCalls = FastCalls
 
 #: A book with floats or reports has this format, which older versions refuse.  They still open all other books.
 _PICKLE_FORMAT: Final = 2
 _PLAIN_PICKLE_FORMAT: Final = 1
 #: The price levels of each side that a printed book shows.
 _PRINTED_LEVELS: Final = 10
-_ONE_COMMAND: Final = codec.pack_batch_header(layout.KIND_ORDERS, 1)
-_NEW: Final = int(CommandType.NEW)
-_CANCEL: Final = CommandRecord(CommandType.CANCEL)
-_LIMIT_GTC: Final = OrdType.LIMIT | TimeInForce.GTC << 4
+#: With these methods, a subclass decides how it is pickled and copied.
+_STATE_METHODS: Final = ("__getstate__", "__setstate__")
+_PICKLE_METHODS: Final = (*_STATE_METHODS, "__reduce__", "__reduce_ex__", "__getnewargs__", "__getnewargs_ex__")
+
+_Getter = TypeVar("_Getter", bound=Callable[..., Any])
 
 
 if TYPE_CHECKING:
@@ -61,6 +63,12 @@ else:
     class _Generic:
         __slots__ = ()
         __class_getitem__ = classmethod(GenericAlias)
+
+
+def _without_frame(getter: _Getter) -> _Getter:
+    """For a getter that returns the same property of the calls.  A Python frame would take longer than the property."""
+    forward = partial(attrgetter(f"_OrderBook__calls.{getter.__name__}"))
+    return cast("_Getter", update_wrapper(forward, getter))
 
 
 class OrderBook(_Generic[Value]):
@@ -76,21 +84,7 @@ class OrderBook(_Generic[Value]):
     """
 
     # With these, ``vars(book)`` has only what a user or a subclass has added.
-    __slots__ = (
-        "__dict__",
-        "__reporter",  # a subclass may well have a _reporter of its own
-        "__weakref__",
-        "_commands",
-        "_decoder",
-        "_engine",
-        "_execute",
-        "_lock",
-        "_price_values",
-        "_prices",
-        "_quantities",
-        "_quantity_values",
-        "_time",
-    )  # fmt: skip
+    __slots__ = ("__calls", "__dict__", "__weakref__")
 
     @overload
     def __init__(
@@ -124,23 +118,10 @@ class OrderBook(_Generic[Value]):
         definition = codec.Definition(b"BOOK", prices.decimals, quantities.decimals, prices.units, quantities.units)
         engine = MatchingEngine()
         engine.execute(codec.pack_definition(definition), 0)
-        self._adopt(engine, FIRST_TEXT, floats=arguments.parse_flag("floats", floats))
-        self._switch_reports(is_on=arguments.parse_flag("reports", reports))
-        engine.execute(self._commands.rules(rules), 0)
-
-    def _adopt(self, engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> None:
-        (instrument,) = engine.instruments
-        self._prices = shared_scale("tick", instrument.tick_size, instrument.price_decimals)
-        self._quantities = shared_scale("lot", instrument.lot_size, instrument.quantity_decimals)
-        self._commands = Commands(self._prices, self._quantities)
-        self._decoder = Decoder(engine, self._prices, self._quantities, last_unnamed, floats=floats)
-        self._price_values: dict[int, Value] = self._decoder.prices
-        self._quantity_values: dict[int, Value] = self._decoder.quantities
-        self.__reporter: Reporter | None = None
-        self._engine = engine
-        self._execute = engine.order_executor()
-        self._time = engine.time
-        self._lock = threading.Lock()
+        calls = _calls_of(engine, FIRST_TEXT, floats=arguments.parse_flag("floats", floats))
+        calls.switch_reports(is_on=arguments.parse_flag("reports", reports))
+        engine.execute(calls.commands.rules(rules), 0)
+        self.__calls: PlainCalls[Value] = calls
 
     # --- new orders ------------------------------------------------------------------------
 
@@ -159,26 +140,7 @@ class OrderBook(_Generic[Value]):
         ``side`` is ``BUY`` or ``SELL``.  Only an order with a ``peg`` may omit its ``price``.  ``cl_ord_id`` is an id
         of your own, which must be unique among the account's open orders: a positive integer, or up to 36 characters.
         """
-        if terms or isinstance(cl_ord_id, str):
-            return self._place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
-        # Most orders of a simulation are this plain, and are several times as fast without a record in between.
-        try:
-            direction = SIDES[side]
-            ticks = self._prices.counts[type(price), price]
-            lots = self._quantities.counts[type(quantity), quantity]
-        except (KeyError, TypeError, ValueError):
-            return self._place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
-        if type(account) is not int or not 0 <= account <= MAX_ACCOUNT:
-            account = parse_whole("account", account, highest=MAX_ACCOUNT)
-        with self._lock:
-            name = self._name_for(cl_ord_id)
-            batch = pack_header_and_command(
-                _ONE_COMMAND, _NEW, direction, _LIMIT_GTC, 0, INSTRUMENT, account, 0, name, 0, ticks, lots
-            )
-            answer = self._execute(batch, self._time)
-            if self.__reporter:
-                self.__reporter.add(answer, self._time)
-            return read_order(self._decoder, answer, self._time)
+        return self.__calls.limit(side, quantity, price, account, cl_ord_id, terms)
 
     def market(
         self,
@@ -194,59 +156,7 @@ class OrderBook(_Generic[Value]):
         Give ``quantity`` or ``amount``.  What cannot trade is cancelled.  To take part in an auction, the order needs a
         ``time_in_force`` that lasts, such as ``GTC``.
         """
-        return self._place(OrdType.MARKET, side, quantity, None, account, cl_ord_id, terms)
-
-    def _place(
-        self,
-        ord_type: OrdType,
-        side: SupportsIndex | str,
-        quantity: Number | None,
-        price: Number | None,
-        account: SupportsIndex,
-        cl_ord_id: SupportsIndex | str | None,
-        terms: Mapping[str, Any],
-    ) -> Order[Value]:
-        account = parse_whole("account", account, highest=MAX_ACCOUNT)
-        with self._lock:
-            oco_leg = self._oco_leg(terms.get("partner"), account)
-            command = self._commands.new_order(ord_type, side, quantity, price, terms, oco_leg)
-            return self._send(structs.replace(command, account=account, cl_ord_id=self._name_for(cl_ord_id)), cl_ord_id)
-
-    def _name_for(self, cl_ord_id: SupportsIndex | str | None) -> int:
-        if cl_ord_id is not None:
-            return arguments.parse_client_id("cl_ord_id", cl_ord_id)
-        self._decoder.last_unnamed = name = self._decoder.last_unnamed + 1
-        return name
-
-    def _oco_leg(self, partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
-        if not isinstance(partner, Order):
-            return 0 if partner is None else arguments.parse_client_id("partner", partner)
-        if partner.account != account:
-            raise ValueError(f"partner: order {partner.order_id} is of account {partner.account}, and not of {account}")
-        found = self._find(partner, None, None, account)
-        # No order has the client id FIRST_TEXT, so the engine rejects it.
-        return found.cl_ord_id if found else FIRST_TEXT
-
-    def _send(self, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None) -> Order[Value]:
-        if isinstance(new_cl_ord_id, str) and command.cl_ord_id >= FIRST_TEXT:
-            batch = pack_batch(command.pack(), layout.KIND_TEXT_ORDERS) + pack_text(command.account, new_cl_ord_id)
-            answer = self._engine.execute(batch, self._time)
-        else:
-            answer = self._execute(pack_batch(command.pack()), self._time)
-        if self.__reporter:
-            self.__reporter.add(answer, self._time, command)
-        order = read_order(self._decoder, answer, self._time)
-        # The engine's reports do not tell a stop price.
-        found = self._engine.order_by_id(order.order_id) if order.remaining else None
-        if found and found.stop_price:
-            return structs.replace(order, stop_price=self._price_values[found.stop_price])
-        return order
-
-    def _trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
-        if self.__reporter:
-            self.__reporter.add(answer, self._time)
-        has_reports = len(answer) > codec.ANSWER_HEADER_BYTES
-        return read_order(self._decoder, answer, self._time).trades if has_reports else ()
+        return self.__calls.market(side, quantity, account, cl_ord_id, terms)
 
     # --- cancels and amendments ------------------------------------------------------------
 
@@ -262,8 +172,7 @@ class OrderBook(_Generic[Value]):
 
         If the order is not open, the status is ``rejected``, and the reason ``UNKNOWN_ORDER``.
         """
-        with self._lock:
-            return self._amend(self._find(order, order_id, cl_ord_id, account), _CANCEL)
+        return self.__calls.cancel(order, order_id, cl_ord_id, account)
 
     def reduce(
         self,
@@ -275,9 +184,7 @@ class OrderBook(_Generic[Value]):
         account: SupportsIndex = 0,
     ) -> Order[Value]:
         """Take ``quantity`` off an open order, which keeps its place in the queue, and return its state."""
-        command = CommandRecord(CommandType.REDUCE, quantity=self._quantities.count("quantity", quantity))
-        with self._lock:
-            return self._amend(self._find(order, order_id, cl_ord_id, account), command)
+        return self.__calls.reduce(order, order_id, cl_ord_id, account, quantity)
 
     def replace(
         self,
@@ -300,19 +207,10 @@ class OrderBook(_Generic[Value]):
         ``quantity`` is the new total including fills, or with ``quantity_is_leaves`` what remains.  The order goes to
         the back of the queue with a new price, a larger quantity or ``lose_place``.
         """
-        command = self._commands.replacement(
-            quantity=quantity,
-            price=price,
-            stop_price=stop_price,
-            quantity_is_leaves=quantity_is_leaves,
-            lose_place=lose_place,
-            post_only=post_only,
-            self_trade=self_trade,
-        )
-        if new_cl_ord_id is not None:
-            command = structs.replace(command, cl_ord_id=arguments.parse_client_id("new_cl_ord_id", new_cl_ord_id))
-        with self._lock:
-            return self._amend(self._find(order, order_id, cl_ord_id, account), command, new_cl_ord_id)
+        return self.__calls.replace(
+            order, order_id, cl_ord_id, account,
+            quantity, price, stop_price, new_cl_ord_id, quantity_is_leaves, lose_place, post_only, self_trade,
+        )  # fmt: skip
 
     def cancel_all(
         self, *, account: SupportsIndex, side: SupportsIndex | str | None = None
@@ -323,41 +221,18 @@ class OrderBook(_Generic[Value]):
             side=0 if side is None else parse_choice("side", side, SIDES),
             account=parse_whole("account", account, highest=MAX_ACCOUNT),
         )
-        with self._lock:
-            return self._trades_in(self._execute(pack_batch(command.pack()), self._time))
-
-    def _amend(
-        self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None = None
-    ) -> Order[Value]:
-        if found is None:
-            nothing = self._quantity_values[0]
-            return Order(0, None, None, nothing, nothing, "rejected", "UNKNOWN_ORDER", 0, None)
-        command = structs.replace(command, account=found.account, orig_cl_ord_id=found.cl_ord_id)
-        return self._send(command, new_cl_ord_id)
-
-    def _find(self, order: object, order_id: object, cl_ord_id: object, account: object) -> OpenOrder | None:
-        if (order is None) + (order_id is None) + (cl_ord_id is None) != 2:
-            raise TypeError("order: name it in one way, by an Order, by order_id= or by cl_ord_id=")
-        if isinstance(order, Order):
-            found = self._engine.order_by_id(order.order_id)
-            if found and (found.account, found.side) != (order.account, order.side):
-                raise ValueError(f"order: {order!r} is of another book")
-            return found
-        # A bare number could be either id, and the wrong guess would cancel another order.
-        if order is not None:
-            raise TypeError(f"order: {shown(order)} is not an Order; give an id as order_id= or as cl_ord_id=")
-        if order_id is not None:
-            return self._engine.order_by_id(parse_whole("order_id", order_id))
-        name = arguments.parse_client_id("cl_ord_id", cl_ord_id)
-        return self._engine.order(parse_whole("account", account, highest=MAX_ACCOUNT), name)
+        calls = self.__calls
+        with calls.lock:
+            return calls.trades_in(calls.execute(command.pack(), b""))
 
     # --- rules, time and replays -----------------------------------------------------------
 
     def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade[Value], ...]:
         """Change these rules, and return the trades that follow, as when a new ``phase`` ends an auction."""
-        batch = self._commands.rules(rules)
-        with self._lock:
-            return self._trades_in(self._engine.execute(batch, self._time))
+        calls = self.__calls
+        batch = calls.commands.rules(rules)
+        with calls.lock:
+            return calls.trades_in(calls.engine.execute(batch, calls.time))
 
     def advance_to(self, time: SupportsIndex | datetime) -> tuple[Trade[Value], ...]:
         """Move the clock forward, end what is due, and return the trades that follow, as at the end of an auction.
@@ -366,12 +241,13 @@ class OrderBook(_Generic[Value]):
         epoch.  ``DAY`` orders and daily phases need those nanoseconds.
         """
         goal = arguments.parse_time("time", time)
-        with self._lock:
-            if goal < self._time:
-                raise ValueError(f"time: {goal} is before the book's time, {self._time}")
-            self._engine.execute(pack_batch(b""), goal)
-            self._time = goal
-            return self._trades_in(b"".join(self._engine.take_notices()))
+        calls = self.__calls
+        with calls.lock:
+            if goal < calls.time:
+                raise ValueError(f"time: {goal} is before the book's time, {calls.time}")
+            calls.engine.execute(pack_batch(b""), goal)
+            calls.time = goal
+            return calls.trades_in(b"".join(calls.engine.take_notices()))
 
     def replay(
         self,
@@ -412,12 +288,13 @@ class OrderBook(_Generic[Value]):
             columns["action"] = action
         if not (isinstance(account, int) and account == 0):
             columns["account"] = account
-        with self._lock:
-            replayer = replays.Replayer(self._engine, self._prices, self._quantities, self._decoder, self.__reporter)
+        calls = self.__calls
+        with calls.lock:
+            replayer = replays.Replayer(calls.engine, calls.prices, calls.quantities, calls.decoder, calls.reporter)
             try:
                 return replayer.replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
-                self._time = self._engine.time
+                calls.time = calls.engine.time
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -426,80 +303,73 @@ class OrderBook(_Generic[Value]):
 
         Raises RuntimeError unless the book has ``reports=True``.
         """
-        with self._lock:
-            if self.__reporter is None:
+        calls = self.__calls
+        with calls.lock:
+            if calls.reporter is None:
                 raise RuntimeError(
                     "take_reports: this book keeps none; use OrderBook(reports=True) or copy(reports=True)"
                 )
-            return self.__reporter.take()
+            return calls.reporter.take()
 
     # --- queries ---------------------------------------------------------------------------
 
     @property
     def tick(self) -> Value:
         """The step of prices."""
-        return self._price_values[1]
+        return self.__calls.price_values[1]
 
     @property
     def lot(self) -> Value:
         """The step of quantities."""
-        return self._quantity_values[1]
+        return self.__calls.quantity_values[1]
 
     @property
     def time(self) -> int:
         """The book's time, which begins at 0."""
-        return self._time
+        return self.__calls.time
 
     @property
     def phase(self) -> str:
         """The trading phase, such as "continuous" or "opening-auction"."""
-        with self._lock:
-            return arguments.word_for(Phase(self._engine.rule(INSTRUMENT, Rule.PHASE)))
+        calls = self.__calls
+        with calls.lock:
+            return arguments.word_for(Phase(calls.engine.rule(INSTRUMENT, Rule.PHASE)))
 
     @property
+    @_without_frame
     def best_bid(self) -> Value | None:
         """The highest displayed price of a buyer, or None."""
-        bid, _ = self._best_ticks()
-        return self._price_values[bid] if bid else None
+        return self.__calls.best_bid
 
     @property
+    @_without_frame
     def best_ask(self) -> Value | None:
         """The lowest displayed price of a seller, or None."""
-        _, ask = self._best_ticks()
-        return self._price_values[ask] if ask else None
+        return self.__calls.best_ask
 
     @property
+    @_without_frame
     def spread(self) -> Value | None:
         """The best ask minus the best bid; None if a side is empty."""
-        bid, ask = self._best_ticks()
-        return self._price_values[ask - bid] if bid and ask else None
+        return self.__calls.spread
 
     @property
+    @_without_frame
     def midpoint(self) -> Value | None:
         """The mean of the best bid and ask, which may lie between two ticks; None if a side is empty."""
-        bid, ask = self._best_ticks()
-        half_ticks = shared_scale("half tick", 5 * self._prices.units, self._prices.decimals + 1)
-        values: dict[int, Value] = half_ticks.results(floats=self._decoder.has_floats)
-        return values[bid + ask] if bid and ask else None
+        return self.__calls.midpoint
 
     @property
     def last_price(self) -> Value | None:
         """The price of the last trade, or None."""
-        with self._lock:
-            ticks = self._engine.last_price(INSTRUMENT)
-        return self._price_values[ticks] if ticks else None
-
-    def _best_ticks(self) -> tuple[int, int]:
-        with self._lock:
-            bids, asks = self._engine.depth(INSTRUMENT, 1)
-        return bids[0][0] if bids else 0, asks[0][0] if asks else 0
+        calls = self.__calls
+        with calls.lock:
+            ticks = calls.engine.last_price(INSTRUMENT)
+        return calls.price_values[ticks] if ticks else None
 
     def depth(self, levels: SupportsIndex | None = None) -> Depth[Value]:
         """Return the best ``levels`` prices of each side, or all, with what is displayed there."""
-        most = MAX_INT64 if levels is None else parse_whole("levels", levels, lowest=1)
-        with self._lock:
-            bids, asks = self._engine.depth(INSTRUMENT, most)
-        return Depth(self._price_levels(BUY, bids), self._price_levels(SELL, asks))
+        return self.__calls.depth(levels)
 
     def depth_arrays(self, levels: SupportsIndex) -> dict[str, Any]:
         """Return the best ``levels`` prices of each side as NumPy arrays of that length, the best first.
@@ -509,14 +379,9 @@ class OrderBook(_Generic[Value]):
         """
         from matchengine.book.depth_arrays import present_depth  # noqa: PLC0415 - NumPy is optional
 
-        with self._lock:
-            return present_depth(self._engine, self._prices, self._quantities, levels)
-
-    def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Value]]:
-        return [
-            PriceLevel(side, self._price_values[ticks], self._quantity_values[lots], orders)
-            for ticks, lots, orders in levels
-        ]
+        calls = self.__calls
+        with calls.lock:
+            return present_depth(calls.engine, calls.prices, calls.quantities, levels)
 
     def order(
         self,
@@ -530,9 +395,10 @@ class OrderBook(_Generic[Value]):
 
         Name it by what an earlier call has returned, by its ``order_id``, or by its ``cl_ord_id`` and ``account``.
         """
-        with self._lock:
-            found = self._find(order, order_id, cl_ord_id, account)
-            return None if found is None else self._decoder.open_order(found)
+        calls = self.__calls
+        with calls.lock:
+            found = calls.find(order, order_id, cl_ord_id, account)
+            return None if found is None else calls.decoder.open_order(found)
 
     def ahead(
         self,
@@ -547,42 +413,47 @@ class OrderBook(_Generic[Value]):
         An iceberg counts with what it shows, because its next part queues at the back.  The result is None for an order
         that is in no such queue: one that has ended, an untriggered stop, a floating peg, or a market order.
         """
-        with self._lock:
-            found = self._find(order, order_id, cl_ord_id, account)
-            lots = None if found is None else self._engine.quantity_ahead(found)
-        return None if lots is None else self._quantity_values[lots]
+        calls = self.__calls
+        with calls.lock:
+            found = calls.find(order, order_id, cl_ord_id, account)
+            lots = None if found is None else calls.engine.quantity_ahead(found)
+        return None if lots is None else calls.quantity_values[lots]
 
     def orders_at(self, side: SupportsIndex | str | None, price: Number | None) -> list[Order[Value]]:
         """Return the displayed orders at a price, from the front of the queue to its back.  The price None has none."""
         if price is None:
             return []
         direction = parse_choice("side", side, SIDES)
-        ticks = self._prices.count("price", price)
-        with self._lock:
-            return [*map(self._decoder.open_order, self._engine.orders_at(INSTRUMENT, direction, ticks))]
+        calls = self.__calls
+        ticks = calls.prices.count("price", price)
+        with calls.lock:
+            return [*map(calls.decoder.open_order, calls.engine.orders_at(INSTRUMENT, direction, ticks))]
 
     def open_orders(self, *, account: SupportsIndex) -> list[Order[Value]]:
         """Return an account's open orders, also its stops and hidden ones, the oldest first."""
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
-        with self._lock:
-            return [*map(self._decoder.open_order, self._engine.open_orders(account))]
+        calls = self.__calls
+        with calls.lock:
+            return [*map(calls.decoder.open_order, calls.engine.open_orders(account))]
 
     def uncrossing(self) -> Uncrossing[Value] | None:
         """Return what an auction would trade if it ended now, or None if nothing would."""
-        with self._lock:
-            result = self._engine.auction_result(INSTRUMENT)
+        calls = self.__calls
+        with calls.lock:
+            result = calls.engine.auction_result(INSTRUMENT)
         if not result.quantity:
             return None
         return Uncrossing(
-            price=self._price_values[result.price],
-            quantity=self._quantity_values[result.quantity],
-            surplus=self._quantity_values[result.surplus],
+            price=calls.price_values[result.price],
+            quantity=calls.quantity_values[result.quantity],
+            surplus=calls.quantity_values[result.surplus],
             surplus_side=NAMED_SIDES[result.surplus_side],
         )
 
     def __len__(self) -> int:
-        with self._lock:
-            open_orders, _, _ = self._engine.totals()
+        calls = self.__calls
+        with calls.lock:
+            open_orders, _, _ = calls.engine.totals()
         return open_orders
 
     def __repr__(self) -> str:
@@ -597,38 +468,53 @@ class OrderBook(_Generic[Value]):
         """Return an independent book with the same orders, rules, time, next ids and untaken reports.
 
         ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are copied deeply.
-        What cannot be copied, such as a file or a lock, is shared.
+        Callbacks, sentinels and what cannot be copied, such as a file or a lock, are shared.
         """
         twin = type(self).__new__(type(self))
         _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
         added_slots = {name: value for name, value in slots.items() if name not in vars(OrderBook)}
-        state, added_slots = copied((self.__getstate__(), added_slots), {id(self): twin})
+        has_own_state = _overrides(type(self), _STATE_METHODS)
+        state = self.__getstate__() if has_own_state else vars(self)
+        # Each attribute by itself comes first, so that one that cannot be copied does not keep the others shared.
+        attributes = [*vars(self).values(), *added_slots.values()]
+        *_, state, added_slots = copied([*attributes, state, added_slots], {id(self): twin})
         for name, value in added_slots.items():
             object.__setattr__(twin, name, value)
-        twin.__setstate__(state)
+        if has_own_state:
+            twin.__setstate__(state)
+        else:
+            twin.__calls = self.__calls.copy()  # noqa: SLF001 - it is a book too
+            vars(twin).update(state)
         if reports is not None:
-            twin._switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001 - it is a book too
+            twin.__calls.switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001
         return twin
 
-    def _switch_reports(self, *, is_on: bool) -> None:
-        if not is_on:
-            self.__reporter = None
-        elif self.__reporter is None:
-            self.__reporter = Reporter(self._engine, self._decoder)
-            self.__reporter.find_stops()
+    @property
+    def __deepcopy__(self) -> Callable[[dict[int, Any]], Self] | None:  # noqa: PLE0302
+        # With None, the module ``copy`` goes the way of a pickle, on which a subclass has its say.
+        inherited = getattr(super(), "__deepcopy__", None)
+        is_custom = inherited or _overrides(type(self), _PICKLE_METHODS) or type(self) in copyreg.dispatch_table
+        return inherited if is_custom else self.__deep_copy
+
+    def __deep_copy(self, memo: dict[int, Any]) -> Self:
+        memo[id(self)] = twin = type(self).__new__(type(self))
+        twin.__calls = self.__calls.copy()  # noqa: SLF001 - it is a book too
+        vars(twin).update(deepcopy(vars(self), memo))
+        return twin
 
     def __getstate__(self) -> dict[str, Any]:
-        with self._lock:
+        calls = self.__calls
+        with calls.lock:
             state = {
                 "format": _PLAIN_PICKLE_FORMAT,
-                "snapshot": [*self._engine.snapshot()],
-                "last_unnamed": self._decoder.last_unnamed,
+                "snapshot": [*calls.engine.snapshot()],
+                "last_unnamed": calls.decoder.last_unnamed,
                 "attributes": vars(self),
             }
-            if self._decoder.has_floats:
+            if calls.decoder.has_floats:
                 state |= {"format": _PICKLE_FORMAT, "floats": True}
-            if self.__reporter:
-                state |= {"format": _PICKLE_FORMAT, "reporter": self.__reporter.state()}
+            if calls.reporter:
+                state |= {"format": _PICKLE_FORMAT, "reporter": calls.reporter.state()}
             return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -636,8 +522,19 @@ class OrderBook(_Generic[Value]):
             raise NewerVersionError(f"order book: format {state['format']} is newer than {_PICKLE_FORMAT}; upgrade")
         engine = MatchingEngine()
         engine.restore(state["snapshot"])
-        self._adopt(engine, state["last_unnamed"], floats=state.get("floats", False))
+        calls = _calls_of(engine, state["last_unnamed"], floats=state.get("floats", False))
         if "reporter" in state:
-            self.__reporter = Reporter(engine, self._decoder)
-            self.__reporter.restore(state["reporter"])
+            calls.reporter = Reporter(engine, calls.decoder)
+            calls.reporter.restore(state["reporter"])
+        self.__calls = calls
         vars(self).update(state["attributes"])
+
+
+def _calls_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> PlainCalls[Any]:
+    kind = KernelCalls if engine.is_on_kernel else PlainCalls
+    return kind(engine, last_unnamed, floats=floats)
+
+
+def _overrides(kind: type, names: tuple[str, ...]) -> bool:
+    """Whether a class of books has any of these methods from elsewhere than OrderBook has it."""
+    return any(getattr(kind, name, None) is not getattr(OrderBook, name, None) for name in names)

@@ -1,4 +1,4 @@
-"""Turns the engine's answers into orders and trades.  ``fast_answers.pyx`` has equal results."""
+"""Turns the engine's answers into orders and trades.  ``fast_reading.pyx`` has equal results."""
 
 from __future__ import annotations
 
@@ -36,6 +36,11 @@ class Decoder:
     def client_id(self, account: int, number: int) -> int | str | None:
         """The id that the caller has given an order, if any."""
         return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
+
+    def unknown_order(self) -> Order[Any]:
+        """The result of an amendment that has found no order."""
+        nothing = self.quantities[0]
+        return Order(0, None, None, nothing, nothing, "rejected", "UNKNOWN_ORDER", 0, None)
 
     def open_order(self, order: OpenOrder) -> Order[Any]:
         """An order as a query finds it."""

@@ -2,7 +2,8 @@
 
 Rules of this file.  The last report about an open order has the state that a query finds.  The engine's reports have no
 stop price, and it moves a trailing stop without one.  So the reporter must get the answer of each command before the
-engine executes the next command, and asks for what is missing.
+engine executes the next command, and asks for what is missing.  ``fast_reading.pyx`` makes equal reports
+of an answer that is about no stop.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from matchengine.exchange.codec import ANSWER_HEADER_BYTES, CommandRecord, Repor
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType
 
-_TYPES: Final = {int(each): cast("ReportType", word_for(each)) for each in ExecType}
+REPORT_TYPES: Final = {int(each): cast("ReportType", word_for(each)) for each in ExecType}
 _SETS_STOP: Final = frozenset({ExecType.NEW, ExecType.REPLACED})
 
 
@@ -26,9 +27,9 @@ class Reporter:
     def __init__(self, engine: MatchingEngine, decoder: Decoder) -> None:
         self._engine = engine
         self._decoder = decoder
-        self._reports: list[Report[Any]] = []
+        self.untaken: list[Report[Any]] = []
         #: The ticks of each untriggered stop as last reported, by its order id.
-        self._stops: dict[int, int] = {}
+        self.stops: dict[int, int] = {}
         #: The ids of those that trail.
         self._trailing: set[int] = set()
 
@@ -47,17 +48,17 @@ class Reporter:
             if record.exec_type in _SETS_STOP:
                 self._note_stop(record.order_id, stop)
             if record.exec_type == ExecType.TRIGGERED or not record.leaves_qty:
-                self._stops.pop(record.order_id, None)
+                self.stops.pop(record.order_id, None)
                 self._trailing.discard(record.order_id)
             trade = trades.get(record.trade_id)
             reason = REASON_NAMES[record.reason]
-            self._reports.append(Report(self._order(record), _TYPES[record.exec_type], trade, time, reason))
+            self.untaken.append(Report(self._order(record), REPORT_TYPES[record.exec_type], trade, time, reason))
         if trades:
-            self._report_moved_stops(time)
+            self.report_moved_stops(time)
 
     def take(self) -> list[Report[Any]]:
         """The reports since the last call, the oldest first."""
-        reports, self._reports = self._reports, []
+        reports, self.untaken = self.untaken, []
         return reports
 
     def _note_stop(self, order_id: int, stated: int = 0) -> None:
@@ -65,11 +66,11 @@ class Reporter:
         if found and found.trail:
             self._trailing.add(order_id)
         if stop := (found and found.stop_price) or stated:
-            self._stops[order_id] = stop
+            self.stops[order_id] = stop
 
     def _order(self, record: ReportRecord) -> Order[Any]:
         decoder = self._decoder
-        stop = self._stops.get(record.order_id)
+        stop = self.stops.get(record.order_id)
         # A rejected amendment has the id that it asked for, and the order keeps its own.
         name = record.orig_cl_ord_id if record.exec_type == ExecType.CANCEL_REJECTED else record.cl_ord_id
         return Order(
@@ -85,11 +86,12 @@ class Reporter:
             stop_price=decoder.prices[stop] if stop else None,
         )
 
-    def _report_moved_stops(self, time: int) -> None:
+    def report_moved_stops(self, time: int) -> None:
+        """Report the trailing stops that trades have moved."""
         for found in filter(None, map(self._engine.order_by_id, sorted(self._trailing))):
-            if found.stop_price != self._stops[found.order_id]:
-                self._stops[found.order_id] = found.stop_price
-                self._reports.append(Report(self._decoder.open_order(found), "restated", None, time, None))
+            if found.stop_price != self.stops[found.order_id]:
+                self.stops[found.order_id] = found.stop_price
+                self.untaken.append(Report(self._decoder.open_order(found), "restated", None, time, None))
 
     def find_stops(self) -> None:
         """Learn the stops of an engine that had orders before it had a reporter."""
@@ -101,14 +103,22 @@ class Reporter:
                 missing -= 1
             order_id -= 1
 
+    def copy(self, engine: MatchingEngine, decoder: Decoder) -> Reporter:
+        """One in the same state, for a clone of the engine."""
+        twin = Reporter(engine, decoder)
+        twin.untaken = self.untaken.copy()
+        for order_id in self.stops:
+            twin._note_stop(order_id)
+        return twin
+
     def state(self) -> dict[str, Any]:
         """What a pickle keeps.  It names no class that is newer than the format, whose check has the clearer error."""
-        reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self._reports]
-        return {"reports": reports, "stops": [*self._stops]}
+        reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self.untaken]
+        return {"reports": reports, "stops": [*self.stops]}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a :meth:`state`."""
-        self._reports = [Report(*fields) for fields in state["reports"]]
+        self.untaken = [Report(*fields) for fields in state["reports"]]
         for order_id in state["stops"]:
             self._note_stop(order_id)
 

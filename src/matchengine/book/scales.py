@@ -1,20 +1,20 @@
 """A caller's numbers as whole ticks or lots, and back as exact decimals or the nearest floats.
 
 Rules of this file.  Nothing is rounded but the error of binary floats.  No result depends on the decimal context.
+``fast_numbers.pyx`` has equal results.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from contextlib import suppress
-from decimal import Decimal, InvalidOperation
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal, InvalidOperation
 from fractions import Fraction
-from functools import lru_cache
+from functools import lru_cache, partial
 from numbers import Integral, Real
 from typing import Any, Final, SupportsFloat, TypeAlias, TypeVar
 
-from matchengine.exchange.decimals import MAX_TEXT, format_rare_units
+from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.types import MAX_INT64
 
@@ -22,10 +22,12 @@ from matchengine.exchange.types import MAX_INT64
 Number: TypeAlias = str | SupportsFloat
 
 #: The part of a step by which a float may miss it.  Sums and differences of prices collect errors far below that.
-_FLOAT_SLACK: Final = 1e-6
+FLOAT_SLACK: Final = 1e-6
 #: A float whose own precision is coarser than this part of a step counts as the decimal that it prints as.
-_MAX_FLOAT_SLACK: Final = 0.01
-#: Prices and quantities come again and again.  This many take about 1.5 MB, which all books with that step share.
+MAX_FLOAT_SLACK: Final = 0.01
+#: Its products are never rounded.
+EXACT: Final = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, traps=[])
+#: Orders and trades with equal values share them, which saves memory.  All books with one step share so many.
 _REMEMBERED: Final = 4096
 
 _Key = TypeVar("_Key")
@@ -53,9 +55,8 @@ class Scale:
         self.units = units
         self.decimals = decimals
         self.float_step: float = units / 10**decimals
-        #: By type and value, because True equals 1.  Its errors do not name the field; those of :meth:`count` do.
-        self.counts: dict[tuple[type, Any], int] = _Table(lambda key: self._count(name, key[1], 1, MAX_INT64))
-        self.values: dict[int, Decimal] = _Table(self._decimal)
+        self._units_in_one: int = 10**decimals
+        self.values: dict[int, Decimal] = _Table(partial(EXACT.multiply, EXACT.scaleb(units, -decimals)))
         # A division of two integers rounds only once.
         self.floats: dict[int, float] = _Table(lambda count: count * units / 10**decimals)
 
@@ -63,17 +64,8 @@ class Scale:
         """What a caller gets for each number of steps."""
         return self.floats if floats else self.values
 
-    def _decimal(self, count: int) -> Decimal:
-        return Decimal(format_rare_units(count * self.units, self.decimals))
-
     def count(self, field: str, value: Number, lowest: int = 1, highest: int = MAX_INT64) -> int:
         """The number of steps in a value; raises TypeError or ValueError with the field, the value and the rule."""
-        with suppress(TypeError, ValueError):
-            if (count := self.counts[type(value), value]) <= highest:
-                return count
-        return self._count(field, value, lowest, highest)
-
-    def _count(self, field: str, value: Number, lowest: int, highest: int) -> int:
         steps = self.steps_in(field, value)
         if not lowest <= steps <= highest:
             raise ValueError(f"{field}: {shown(value)} is not from {self.values[lowest]:f} to {self.values[highest]:f}")
@@ -85,10 +77,15 @@ class Scale:
         """As :meth:`count`, for any finite number."""
         if epsilon := _epsilon_of(value):
             steps = float(value) / self.float_step
-            if abs(steps) <= MAX_INT64 and is_near(steps, round(steps), epsilon):
-                return round(steps)
-        numerator, denominator = _exact(field, value).as_integer_ratio()
-        return Fraction(numerator * 10**self.decimals, denominator * self.units)
+            if abs(steps) <= MAX_INT64 and is_near(steps, whole := round(steps), epsilon):
+                return whole
+        if type(value) is int and abs(value) <= MAX_INT64:
+            numerator, denominator = value, 1
+        else:
+            numerator, denominator = _exact(field, value).as_integer_ratio()
+        numerator *= self._units_in_one
+        denominator *= self.units
+        return Fraction(numerator, denominator) if numerator % denominator else numerator // denominator
 
 
 shared_scale: Final = lru_cache(maxsize=32)(Scale)
@@ -106,8 +103,8 @@ def parse_scale(name: str, step: Number) -> Scale:
 
 def is_near(steps: Any, whole: Any, epsilon: float) -> Any:
     """Whether a number of steps misses a whole one only by the error of a float.  It also takes NumPy's arrays."""
-    slack = _FLOAT_SLACK + 2 * epsilon * abs(steps)
-    return (abs(steps - whole) <= slack) & (slack <= _MAX_FLOAT_SLACK)
+    slack = FLOAT_SLACK + 2 * epsilon * abs(steps)
+    return (abs(steps - whole) <= slack) & (slack <= MAX_FLOAT_SLACK)
 
 
 def shown(value: object) -> str:
@@ -127,7 +124,7 @@ def _epsilon_of(value: object) -> float:
 
 
 def _exact(field: str, value: object) -> Decimal:
-    if isinstance(value, bool) or not isinstance(value, str | Decimal | Real):
+    if isinstance(value, bool) or not isinstance(value, (str, Decimal, Real)):
         raise TypeError(f"{field}: {shown(value)} is {type(value).__name__}, not a number")
     try:
         exact = Decimal(int(value) if isinstance(value, Integral) else str(value))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from copy import deepcopy
 from functools import partial
 from itertools import chain
 from typing import Final, NoReturn, Protocol, TypeAlias, TypeVar, cast
@@ -183,14 +184,6 @@ class MatchingEngine(EngineQueries):
         while (chunks := execution.step()) is None:
             pass
         return b"".join(chunks)
-
-    def order_executor(self) -> Callable[[bytes, int], bytes]:
-        """:meth:`execute` for well-formed batches of kind 1 at the present :attr:`time`, until the next restore.
-
-        The kernel does that in one call, which is faster, and which Ctrl-C cannot leave half done.  The engine must
-        have no contract and no anonymous instrument, and must not record.
-        """
-        return cast("_Kernel", self._books).execute if self.is_on_kernel else self.execute
 
     def begin(
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None, index: int = 0
@@ -598,6 +591,21 @@ class MatchingEngine(EngineQueries):
         treasury = self._treasury.freeze(self._level) if self._level >= levels.BALANCES else ()
         return chain(head, frozen.accounts(), grants, calendars, treasury, frozen.orders())
 
+    def clone(self) -> MatchingEngine:
+        """An independent engine in the same state, far sooner than by a snapshot if the kernel has the orders.
+
+        The engine must have only instruments, rules and orders: no money, contract, calendar, grant or session.
+        """
+        self._require_sound()
+        twin = MatchingEngine(self._seed, level=self._level, is_recorded=self._is_recorded, kernel=self._has_kernel)
+        if not self.is_on_kernel:
+            twin.restore(self.snapshot())
+            return twin
+        twin._table = deepcopy(self._table)
+        twin._time = self._time
+        twin._adopt(cast("_Kernel", self._books).clone(), State())
+        return twin
+
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`snapshot` needs for its copy."""
         return self._books.bytes_to_copy() + futures_snapshot.bytes_to_copy(self.futures)
@@ -672,8 +680,8 @@ class BatchExecution:
 
 
 class _Kernel(Protocol):
-    def execute(self, batch: bytes, time: int, /) -> bytes:
-        """Begin and finish a batch, and return its answer."""
+    def clone(self) -> Books:
+        """An independent kernel in the same state."""
 
 
 class _LostBooks:

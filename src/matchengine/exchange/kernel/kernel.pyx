@@ -67,12 +67,6 @@ cdef class Kernel:
         output.end = output.start
         return 0
 
-    def execute(self, bytes batch not None, int64_t time):
-        self.begin(batch, time, 0)
-        self._step(INT64_MAX)
-        self._forget_changes()
-        return b"".join(chunks.take_answer(&self.state.reports, self.reports, time))
-
     def begin(self, bytes batch not None, int64_t time, uint64_t index):
         if len(batch) % sizeof(Command) != sizeof(BatchHeader):
             raise ValueError(f"batch: {len(batch)} bytes are not a header and whole commands")

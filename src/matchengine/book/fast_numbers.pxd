@@ -1,0 +1,49 @@
+cimport cython
+from libc.stdint cimport int64_t
+
+from matchengine.exchange.kernel.records cimport uint128_t
+
+cdef enum:
+    # In the place of a number: the argument is not plainly right, so plain Python has to look at it.
+    UNCLEAR = -1
+    # A power of two.
+    SHARED_DECIMALS = 8192
+
+
+@cython.final
+cdef class Counts:
+    cdef object scale
+    cdef int64_t units
+    cdef int decimals
+    # 10^decimals.
+    cdef int64_t units_in_one
+    cdef double float_step
+
+    cdef int64_t of(self, value) except? -2
+    cdef int64_t _of_rare_type(self, value) except? -2
+    cdef int64_t _of_whole(self, int64_t whole) noexcept
+    cdef int64_t _of_float(self, value, double epsilon) except? -2
+    cdef int64_t _of_text(self, str text) except? -2
+    cdef int64_t _of_digits(self, const char* text, Py_ssize_t size) noexcept
+    cdef int64_t _of_units(self, uint128_t units) noexcept
+
+
+@cython.final
+cdef class Values:
+    cdef object plain
+    cdef bint has_floats
+    cdef double units, units_in_one
+    # Up to this many steps, a float holds their units exactly.
+    cdef int64_t max_exact
+    cdef object step
+    cdef bint is_step_one
+    # Decimals that were made lately, and their numbers of steps, by the low bits of those.
+    cdef list decimals
+    cdef int64_t counts[SHARED_DECIMALS]
+
+    cdef object of(self, int64_t count)
+    cdef object of_sum(self, uint128_t count)
+
+
+cdef int64_t whole_of(value) except? -2
+cdef str text_of(value)

@@ -1,0 +1,180 @@
+# cython: auto_pickle=False
+"""The conversions of ``scales.py``, compiled, with equal results.
+
+Rules of this file.  Only the exact types of Python and NumPy are converted, so no code of the caller runs here.  All
+else is UNCLEAR, and so is each value that plain Python refuses.
+"""
+
+cimport cython
+from cpython.float cimport PyFloat_AsDouble
+from cpython.long cimport PyLong_AsLongLongAndOverflow
+from cpython.unicode cimport PyUnicode_AsUTF8AndSize
+from libc.float cimport DBL_EPSILON, FLT_EPSILON
+from libc.math cimport fabs, rint
+from libc.stdint cimport INT64_MAX, int64_t, uint64_t
+
+from matchengine.exchange.kernel.records cimport integer_of, uint128_t
+
+import sys
+from decimal import Decimal
+
+from matchengine.book import scales
+
+cdef enum:
+    # The kinds of NumPy's scalars.
+    OTHER = 0, WHOLE = 1, DOUBLE = 2, SINGLE = 3, TEXT = 4
+    # So many digits fit into 128 bits, also with all decimals of a scale after them.
+    MAX_DIGITS = 20
+
+cdef object DECIMAL = Decimal
+cdef object multiply = scales.EXACT.multiply
+cdef double FLOAT_SLACK = scales.FLOAT_SLACK
+cdef double MAX_FLOAT_SLACK = scales.MAX_FLOAT_SLACK
+# By type.  It is empty until the program has imported NumPy.
+cdef dict NUMPY_KINDS = {}
+
+
+@cython.final
+cdef class Counts:
+    """The number of steps in a caller's value, which is at least 1, or UNCLEAR."""
+
+    def __cinit__(self, scale):
+        self.scale = scale
+        self.units = scale.units
+        self.decimals = scale.decimals
+        self.units_in_one = int("1" + "0" * scale.decimals)
+        self.float_step = scale.float_step
+
+    cdef int64_t of(self, value) except? -2:
+        if type(value) is float:
+            return self._of_float(value, DBL_EPSILON)
+        if type(value) is int:
+            return self._of_whole(whole_of(value))
+        if type(value) is str or type(value) is DECIMAL:
+            return self._of_text(str(value))
+        return self._of_rare_type(value)
+
+    cdef int64_t _of_rare_type(self, value) except? -2:
+        cdef int kind = _numpy_kind(value)
+        if kind == DOUBLE:
+            return self._of_float(value, DBL_EPSILON)
+        if kind == SINGLE:
+            return self._of_float(value, FLT_EPSILON)
+        if kind == TEXT:
+            return self._of_text(str(value))
+        return self._of_whole(whole_of(value))
+
+    cdef int64_t _of_whole(self, int64_t whole) noexcept:
+        return self._of_units(<uint128_t> whole * self.units_in_one) if whole > 0 else UNCLEAR
+
+    cdef int64_t _of_float(self, value, double epsilon) except? -2:
+        cdef double steps = PyFloat_AsDouble(value) / self.float_step
+        cdef double whole = rint(steps)
+        cdef double slack = FLOAT_SLACK + 2 * epsilon * fabs(steps)
+        if fabs(steps - whole) <= slack <= MAX_FLOAT_SLACK:
+            return <int64_t> whole if whole >= 1 else UNCLEAR
+        return self._of_text(str(value))
+
+    cdef int64_t _of_text(self, str text) except? -2:
+        cdef Py_ssize_t size
+        cdef const char* characters
+        cdef int64_t count
+        try:
+            characters = PyUnicode_AsUTF8AndSize(text, &size)
+            count = self._of_digits(characters, size)
+            # A number may also have an exponent, a sign, spaces, or many zeros.
+            return self.scale.count("", text) if count == UNCLEAR else count
+        except ValueError:
+            return UNCLEAR
+
+    cdef int64_t _of_digits(self, const char* text, Py_ssize_t size) noexcept:
+        """Of digits with at most one point."""
+        cdef uint128_t units = 0
+        cdef int missing_decimals = self.decimals
+        cdef bint is_after_point = False
+        cdef char character
+        if size > MAX_DIGITS:
+            return UNCLEAR
+        for character in text[:size]:
+            if character == c'.' and not is_after_point:
+                is_after_point = True
+            elif not c'0' <= character <= c'9':
+                return UNCLEAR
+            elif missing_decimals or not is_after_point:
+                units = 10 * units + (character - c'0')
+                missing_decimals -= is_after_point
+            elif character != c'0':
+                return UNCLEAR
+        for _ in range(missing_decimals):
+            units *= 10
+        return self._of_units(units)
+
+    cdef int64_t _of_units(self, uint128_t units) noexcept:
+        cdef uint128_t count = units if self.units == 1 else units // <uint64_t> self.units
+        cdef bint is_multiple = count * <uint64_t> self.units == units
+        return <int64_t> count if is_multiple and 1 <= count <= <uint128_t> INT64_MAX else UNCLEAR
+
+
+@cython.final
+cdef class Values:
+    """What a caller gets for a number of steps: a Decimal, or the nearest float."""
+
+    def __cinit__(self, scale, bint has_floats):
+        self.plain = scale.results(floats=has_floats)
+        self.has_floats = has_floats
+        self.units = scale.units
+        self.units_in_one = int("1" + "0" * scale.decimals)
+        self.max_exact = (1 << 53) // scale.units
+        self.step = scale.values[1]
+        self.is_step_one = scale.units == 1 and scale.decimals == 0
+        self.decimals = [] if has_floats else [scale.values[0]] * SHARED_DECIMALS
+
+    cdef object of(self, int64_t count):
+        if self.has_floats:
+            # Both sides of the division are exact, so it rounds only once.
+            if -self.max_exact <= count <= self.max_exact:
+                return count * self.units / self.units_in_one
+            return self.plain[count]
+        cdef Py_ssize_t place = count & (SHARED_DECIMALS - 1)
+        if self.counts[place] == count:
+            return self.decimals[place]
+        value = DECIMAL(count) if self.is_step_one else multiply(self.step, count)
+        self.decimals[place] = value
+        self.counts[place] = count
+        return value
+
+    cdef object of_sum(self, uint128_t count):
+        return self.of(<int64_t> count) if count <= <uint128_t> INT64_MAX else self.plain[integer_of(count)]
+
+
+cdef int64_t whole_of(value) except? -2:
+    """An integer from 0 to INT64_MAX, or UNCLEAR."""
+    cdef int overflow
+    if type(value) is not int and _numpy_kind(value) != WHOLE:
+        return UNCLEAR
+    # An overflow gives -1.
+    return max(PyLong_AsLongLongAndOverflow(value, &overflow), UNCLEAR)
+
+
+cdef str text_of(value):
+    """None for all that is not a text."""
+    if type(value) is str:
+        return value
+    return str(value) if type(value) is not int and _numpy_kind(value) == TEXT else None
+
+
+cdef int _numpy_kind(value) except -1:
+    if not NUMPY_KINDS:
+        _learn_numpy()
+    # The type is looked up by its address, because a caller's metaclass may define a hash.
+    kind = type(value)
+    return NUMPY_KINDS.get(<size_t> <void*> kind, OTHER)
+
+
+cdef _learn_numpy():
+    # Another thread may be in the middle of the import.
+    dtype = getattr(sys.modules.get("numpy"), "dtype", None)
+    if dtype is None:
+        return
+    kinds = dict.fromkeys("bhilqBHILQ", WHOLE) | {"d": DOUBLE, "f": SINGLE, "U": TEXT}
+    NUMPY_KINDS.update({id(dtype(code).type): kind for code, kind in kinds.items()})

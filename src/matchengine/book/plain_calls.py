@@ -1,0 +1,283 @@
+"""What an order book holds, and its frequent calls in plain Python, with all their checks and errors.
+
+Rules of this file.  All arguments are checked before the engine sees any of them.  Each call holds the lock while it
+uses the engine.  ``fast_calls.pyx`` replaces the calls, with equal results, and passes them on unless they are plainly
+right.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, suppress
+from typing import Any, Final, Generic, Self, SupportsIndex
+
+from msgspec import structs
+
+from matchengine.book import plain_answers
+from matchengine.book.arguments import MAX_ACCOUNT, SIDES, parse_client_id, parse_whole
+from matchengine.book.commands import INSTRUMENT, Commands
+from matchengine.book.plain_answers import Decoder
+from matchengine.book.records import Depth, Order, PriceLevel, Trade, Value
+from matchengine.book.reports import Reporter
+from matchengine.book.scales import Number, shared_scale, shown
+from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, CommandRecord, pack_batch
+from matchengine.exchange.layout import KIND_ORDERS, KIND_TEXT_ORDERS
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.queries import Level, OpenOrder
+from matchengine.exchange.types import MAX_INT64, CommandType, OrdType
+from matchengine.venue.client.order_constants import BUY, SELL
+
+_CANCEL: Final = CommandRecord(CommandType.CANCEL)
+
+
+class PlainCalls(Generic[Value]):
+    """The engine of one book, with its lock.  The methods of ``OrderBook`` say what the calls do."""
+
+    def __init__(
+        self,
+        engine: MatchingEngine,
+        last_unnamed: int,
+        *,
+        floats: bool,
+        new_lock: Callable[[], AbstractContextManager[Any, None]] = threading.Lock,
+    ) -> None:
+        (instrument,) = engine.instruments
+        self.engine = engine
+        self.prices = shared_scale("tick", instrument.tick_size, instrument.price_decimals)
+        self.quantities = shared_scale("lot", instrument.lot_size, instrument.quantity_decimals)
+        self.half_ticks = shared_scale("half tick", 5 * instrument.tick_size, instrument.price_decimals + 1)
+        self.commands = Commands(self.prices, self.quantities)
+        self.decoder = Decoder(engine, self.prices, self.quantities, last_unnamed, floats=floats)
+        self.price_values: dict[int, Value] = self.decoder.prices
+        self.quantity_values: dict[int, Value] = self.decoder.quantities
+        self.reporter: Reporter | None = None
+        self.time = engine.time
+        self.lock = new_lock()
+
+    def copy(self) -> Self:
+        """An independent one in the same state."""
+        with self.lock:
+            twin = type(self)(self.engine.clone(), self.decoder.last_unnamed, floats=self.decoder.has_floats)
+            if self.reporter:
+                twin.reporter = self.reporter.copy(twin.engine, twin.decoder)
+        return twin
+
+    def switch_reports(self, *, is_on: bool) -> None:
+        """For a book that no other thread knows yet."""
+        if not is_on:
+            self.reporter = None
+        elif self.reporter is None:
+            self.reporter = Reporter(self.engine, self.decoder)
+            self.reporter.find_stops()
+
+    # --- new orders ------------------------------------------------------------------------
+
+    def limit(
+        self,
+        side: SupportsIndex | str,
+        quantity: Number,
+        price: Number | None,
+        account: SupportsIndex,
+        cl_ord_id: SupportsIndex | str | None,
+        terms: Mapping[str, Any],
+        /,
+    ) -> Order[Value]:
+        """See ``OrderBook.limit``."""
+        # The side may be any number that equals one, such as the 1.0 in a row of floats.
+        with suppress(KeyError, TypeError, ValueError):
+            side = SIDES[side]
+        return self._place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
+
+    def market(
+        self,
+        side: SupportsIndex | str,
+        quantity: Number | None,
+        account: SupportsIndex,
+        cl_ord_id: SupportsIndex | str | None,
+        terms: Mapping[str, Any],
+        /,
+    ) -> Order[Value]:
+        """See ``OrderBook.market``."""
+        return self._place(OrdType.MARKET, side, quantity, None, account, cl_ord_id, terms)
+
+    def _place(
+        self,
+        ord_type: OrdType,
+        side: SupportsIndex | str,
+        quantity: Number | None,
+        price: Number | None,
+        account: SupportsIndex,
+        cl_ord_id: SupportsIndex | str | None,
+        terms: Mapping[str, Any],
+    ) -> Order[Value]:
+        # The lock is free during the checks, because a caller's own type of number may read the book.
+        account = parse_whole("account", account, highest=MAX_ACCOUNT)
+        partner = terms.get("partner")
+        command = self.commands.new_order(ord_type, side, quantity, price, terms, _oco_leg(partner, account))
+        name = 0 if cl_ord_id is None else parse_client_id("cl_ord_id", cl_ord_id)
+        with self.lock:
+            found = self.find(partner, None, None, account) if isinstance(partner, Order) else None
+            if found and command.attributes:
+                attributes = structs.replace(command.attributes, oco_leg=found.cl_ord_id)
+                command = structs.replace(command, attributes=attributes)
+            if not name:
+                self.decoder.last_unnamed = name = self.decoder.last_unnamed + 1
+            return self._send(structs.replace(command, account=account, cl_ord_id=name), cl_ord_id)
+
+    # --- cancels and amendments ------------------------------------------------------------
+
+    def cancel(self, order: object, order_id: object, cl_ord_id: object, account: object, /) -> Order[Value]:
+        """See ``OrderBook.cancel``."""
+        with self.lock:
+            return self._amend(self.find(order, order_id, cl_ord_id, account), _CANCEL)
+
+    def reduce(
+        self, order: object, order_id: object, cl_ord_id: object, account: object, quantity: Number, /
+    ) -> Order[Value]:
+        """See ``OrderBook.reduce``."""
+        command = CommandRecord(CommandType.REDUCE, quantity=self.quantities.count("quantity", quantity))
+        with self.lock:
+            return self._amend(self.find(order, order_id, cl_ord_id, account), command)
+
+    def replace(
+        self,
+        order: object,
+        order_id: object,
+        cl_ord_id: object,
+        account: object,
+        quantity: Number | None,
+        price: Number | None,
+        stop_price: Number | None,
+        new_cl_ord_id: SupportsIndex | str | None,
+        quantity_is_leaves: bool,
+        lose_place: bool,
+        post_only: bool | None,
+        self_trade: object,
+        /,
+    ) -> Order[Value]:
+        """See ``OrderBook.replace``."""
+        command = self.commands.replacement(
+            quantity=quantity,
+            price=price,
+            stop_price=stop_price,
+            quantity_is_leaves=quantity_is_leaves,
+            lose_place=lose_place,
+            post_only=post_only,
+            self_trade=self_trade,
+        )
+        if new_cl_ord_id is not None:
+            command = structs.replace(command, cl_ord_id=parse_client_id("new_cl_ord_id", new_cl_ord_id))
+        with self.lock:
+            return self._amend(self.find(order, order_id, cl_ord_id, account), command, new_cl_ord_id)
+
+    def _amend(
+        self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None = None
+    ) -> Order[Value]:
+        if found is None:
+            return self.decoder.unknown_order()
+        command = structs.replace(command, account=found.account, orig_cl_ord_id=found.cl_ord_id)
+        return self._send(command, new_cl_ord_id)
+
+    # --- the engine, for a caller that holds the lock --------------------------------------
+
+    def find(self, order: object, order_id: object, cl_ord_id: object, account: object) -> OpenOrder | None:
+        """The open order that a call names, if any."""
+        if (order is None) + (order_id is None) + (cl_ord_id is None) != 2:
+            raise TypeError("order: name it in one way, by an Order, by order_id= or by cl_ord_id=")
+        if isinstance(order, Order):
+            found = self.engine.order_by_id(order.order_id)
+            if found and (found.account, found.side) != (order.account, order.side):
+                raise ValueError(f"order: {order!r} is of another book")
+            return found
+        # A bare number could be either id, and the wrong guess would cancel another order.
+        if order is not None:
+            raise TypeError(f"order: {shown(order)} is not an Order; give an id as order_id= or as cl_ord_id=")
+        if order_id is not None:
+            return self.engine.order_by_id(parse_whole("order_id", order_id))
+        name = parse_client_id("cl_ord_id", cl_ord_id)
+        return self.engine.order(parse_whole("account", account, highest=MAX_ACCOUNT), name)
+
+    def _send(self, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None) -> Order[Value]:
+        text = b""
+        if isinstance(new_cl_ord_id, str) and command.cl_ord_id >= FIRST_TEXT:
+            text = pack_text(command.account, new_cl_ord_id)
+        answer = self.execute(command.pack(), text)
+        if self.reporter:
+            self.reporter.add(answer, self.time, command)
+        order = self.read_order(answer)
+        # The engine's reports do not tell a stop price.
+        found = self.engine.order_by_id(order.order_id) if order.remaining else None
+        if found and found.stop_price:
+            return structs.replace(order, stop_price=self.price_values[found.stop_price])
+        return order
+
+    def execute(self, records: bytes, text: bytes, /) -> bytes:
+        """The answer to the records of one command.  ``text`` is the record of its client id, or empty."""
+        return self.engine.execute(pack_batch(records, KIND_TEXT_ORDERS if text else KIND_ORDERS) + text, self.time)
+
+    def read_order(self, answer: bytes, /) -> Order[Value]:
+        """The order that an answer is about, with all its trades."""
+        return plain_answers.read_order(self.decoder, answer, self.time)
+
+    def trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
+        """Report an answer that is about no single order, and return its trades."""
+        if self.reporter:
+            self.reporter.add(answer, self.time)
+        return self.read_order(answer).trades if len(answer) > ANSWER_HEADER_BYTES else ()
+
+    # --- queries ---------------------------------------------------------------------------
+
+    @property
+    def best_bid(self) -> Value | None:
+        """See ``OrderBook.best_bid``."""
+        bid, _ = self._best_ticks()
+        return self.price_values[bid] if bid else None
+
+    @property
+    def best_ask(self) -> Value | None:
+        """See ``OrderBook.best_ask``."""
+        _, ask = self._best_ticks()
+        return self.price_values[ask] if ask else None
+
+    @property
+    def spread(self) -> Value | None:
+        """See ``OrderBook.spread``."""
+        bid, ask = self._best_ticks()
+        return self.price_values[ask - bid] if bid and ask else None
+
+    @property
+    def midpoint(self) -> Value | None:
+        """See ``OrderBook.midpoint``."""
+        bid, ask = self._best_ticks()
+        values: dict[int, Value] = self.half_ticks.results(floats=self.decoder.has_floats)
+        return values[bid + ask] if bid and ask else None
+
+    def _best_ticks(self) -> tuple[int, int]:
+        with self.lock:
+            bids, asks = self.engine.depth(INSTRUMENT, 1)
+        return bids[0][0] if bids else 0, asks[0][0] if asks else 0
+
+    def depth(self, levels: SupportsIndex | None, /) -> Depth[Value]:
+        """See ``OrderBook.depth``."""
+        most = MAX_INT64 if levels is None else parse_whole("levels", levels, lowest=1)
+        with self.lock:
+            bids, asks = self.engine.depth(INSTRUMENT, most)
+        return Depth(self._price_levels(BUY, bids), self._price_levels(SELL, asks))
+
+    def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Value]]:
+        return [
+            PriceLevel(side, self.price_values[ticks], self.quantity_values[lots], orders)
+            for ticks, lots, orders in levels
+        ]
+
+
+def _oco_leg(partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
+    """The client id of the other leg.  That of an Order has to be looked up, and is FIRST_TEXT until then."""
+    if not isinstance(partner, Order):
+        return 0 if partner is None else parse_client_id("partner", partner)
+    if partner.account != account:
+        raise ValueError(f"partner: order {partner.order_id} is of account {partner.account}, and not of {account}")
+    # No order has this client id, so the engine rejects it if the leg has ended.
+    return FIRST_TEXT
