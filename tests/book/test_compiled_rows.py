@@ -10,6 +10,7 @@ import pytest
 
 from matchengine import BUY, SELL, OrderBook
 from matchengine.book import depth_arrays, plain_rows, replays
+from matchengine.exchange.codec import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
 
 needs_kernel = pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled")
@@ -62,6 +63,14 @@ def test_the_compiled_loop_in_small_batches_equals_the_plain_one(monkeypatch, ha
         expected = results_of(table, levels, reports)
     monkeypatch.setattr(replays, "_BATCH_ROWS", 7)
     np.testing.assert_equal(results_of(table, levels, reports), expected)
+
+
+def test_the_plain_loop_takes_more_rows_and_texts_than_a_batch_holds(monkeypatch):
+    monkeypatch.setattr(depth_arrays, "fast_rows", plain_rows)
+    names = [f"{number:x>36}" for number in range(2 * MAX_COMMANDS)]
+    book = OrderBook()
+    assert not book.replay(BUY, 5, 10, cl_ord_id=names).rejections
+    assert [each.cl_ord_id for each in book.orders_at(BUY, 10)] == names
 
 
 @pytest.mark.parametrize("step", ["1", "0.07", "3e-18"])

@@ -12,7 +12,7 @@ from matchengine.book.plain_rows import RowRunner
 from matchengine.book.records import Replay
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Scale
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, unpack_commands
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, ExecType, Reason, Side
 from matchengine.util.extras import needs_extra
@@ -34,8 +34,8 @@ _REPORT: Final = record_type(
 _REASON_NAMES: Final = {each.value: each.name for each in Reason}
 #: Floats hold every whole number below this.
 _MAX_EXACT_FLOAT: Final = 2**53
-#: So many rows fit a batch of the engine, even if each has a text.  Ctrl-C takes effect between two batches.
-_BATCH_ROWS: Final = 4096
+#: The commands of so many rows fit a batch of the engine, and so do their texts.  Ctrl-C acts between two batches.
+_BATCH_ROWS: Final = MAX_COMMANDS
 #: A reporter skips the header of an answer.
 _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 
