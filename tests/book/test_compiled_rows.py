@@ -12,6 +12,7 @@ from matchengine import BUY, SELL, OrderBook
 from matchengine.book import depth_arrays, plain_rows, replays
 from matchengine.exchange.codec import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.exchange.types import A_DAY
 
 needs_kernel = pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled")
 
@@ -24,7 +25,8 @@ def random_table(*, has_terms):
         is_new = action in ("limit", "market")
         name = number if is_new else max(1, number - chance.randint(1, 6))
         row = {
-            "time": number // 3 * 2,
+            "time": A_DAY - 150 + number // 3 * 2,
+            "time_in_force": "day" if action == "limit" and not has_terms and number % 2 else None,
             "action": action,
             "cl_ord_id": f"o-{name}" if has_terms else name,
             "side": chance.choice([BUY, SELL]),
@@ -37,9 +39,9 @@ def random_table(*, has_terms):
     return {name: [row.get(name) for row in rows] for name in {name for row in rows for name in row}}
 
 
-def results_of(table, levels, reports):
-    book = OrderBook(reports=reports, band=2, auction_time=7)
-    first = book.replay(table, levels=levels, until=101)
+def results_of(table, levels, reports, auction_time):
+    book = OrderBook(reports=reports, band=2 if auction_time else 0, auction_time=auction_time)
+    first = book.replay(table, levels=levels, until=A_DAY - 49)
     second = book.replay(first.rest, levels=levels)
     assert len(second.trades["row"])
     return {
@@ -54,15 +56,15 @@ def results_of(table, levels, reports):
 @needs_kernel
 @pytest.mark.parametrize("reports", [False, True])
 @pytest.mark.parametrize("levels", [None, 3])
-@pytest.mark.parametrize("has_terms", [False, True])
-def test_the_compiled_loop_in_small_batches_equals_the_plain_one(monkeypatch, has_terms, levels, reports):
+@pytest.mark.parametrize(("has_terms", "auction_time"), [(False, 0), (False, 7), (True, 7)])
+def test_the_compiled_loop_equals_the_plain_one(monkeypatch, has_terms, auction_time, levels, reports):
     assert depth_arrays.fast_rows is not plain_rows
     table = random_table(has_terms=has_terms)
     with monkeypatch.context() as patch:
         patch.setattr(depth_arrays, "fast_rows", plain_rows)
-        expected = results_of(table, levels, reports)
+        expected = results_of(table, levels, reports, auction_time)
     monkeypatch.setattr(replays, "_BATCH_ROWS", 7)
-    np.testing.assert_equal(results_of(table, levels, reports), expected)
+    np.testing.assert_equal(results_of(table, levels, reports, auction_time), expected)
 
 
 def test_the_plain_loop_takes_more_rows_and_texts_than_a_batch_holds(monkeypatch):

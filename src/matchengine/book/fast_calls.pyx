@@ -193,20 +193,24 @@ cdef class CompiledCalls:
         self.kernel.run(&request.command - has_attributes, 1 + has_attributes, self.time, &reports)
         cdef tuple trades = self.reader.trades(reports, self.time)
         if self.reporter is not None:
-            self._report(reports, trades)
+            self._report(reports, trades, self.time)
         return self.reader.order(reports, trades)
 
-    cdef int _report(self, Reports reports, tuple trades) except -1:
+    cdef int _report(self, Reports reports, tuple trades, int64_t time) except -1:
         cdef dict stops = self.reporter.stops
         cdef const Report* report
         for report in reports.first[:reports.count if stops else 0]:
             if report.order_id in stops:
-                self.reporter.add(_answer_of(reports, self.time), self.time)
+                self.reporter.add(_answer_of(reports, time), time)
                 return 0
-        self.reader.add_reports(self.reporter.untaken, reports, trades, self.time)
+        self.reader.add_reports(self.reporter.untaken, reports, trades, time)
         if trades and stops:
-            self.reporter.report_moved_stops(self.time)
+            self.reporter.report_moved_stops(time)
         return 0
+
+    def report(self, bytes answer not None, int64_t time, /):
+        cdef Reports reports = _reports_in(answer)
+        self._report(reports, self.reader.trades(reports, time), time)
 
     def execute(self, bytes records not None, bytes text not None, /):
         # The kernel does this in one call, which Ctrl-C cannot leave half done.
@@ -216,9 +220,7 @@ cdef class CompiledCalls:
         return _answer_of(reports, self.time)
 
     def read_order(self, bytes answer not None, /):
-        cdef Reports reports
-        reports.first = <const Report*> (PyBytes_AsString(answer) + sizeof(AnswerHeader))
-        reports.count = max(len(answer) - <Py_ssize_t> sizeof(AnswerHeader), 0) // sizeof(Report)
+        cdef Reports reports = _reports_in(answer)
         return self.reader.order(reports, self.reader.trades(reports, self.time))
 
     # --- queries -----------------------------------------------------------------------------
@@ -270,6 +272,13 @@ class FastCalls(CompiledCalls, PlainCalls):
 # The best prices in ticks; 0 for an empty side.
 cdef struct Quote:
     int64_t bid, ask
+
+
+cdef Reports _reports_in(bytes answer) noexcept:
+    cdef Reports reports
+    reports.first = <const Report*> (PyBytes_AsString(answer) + sizeof(AnswerHeader))
+    reports.count = max(len(answer) - <Py_ssize_t> sizeof(AnswerHeader), 0) // sizeof(Report)
+    return reports
 
 
 cdef bytes _answer_of(Reports reports, int64_t time):

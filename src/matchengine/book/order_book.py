@@ -290,9 +290,8 @@ class OrderBook(_Generic[Value]):
             columns["account"] = account
         calls = self.__calls
         with calls.lock:
-            replayer = replays.Replayer(calls.engine, calls.prices, calls.quantities, calls.decoder, calls.reporter)
             try:
-                return replayer.replay(side, columns, levels=levels, until=until, ignore=ignore)
+                return replays.Replayer(calls).replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
                 calls.time = calls.engine.time
 

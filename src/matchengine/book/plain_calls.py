@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress
-from typing import Any, Final, Generic, Self, SupportsIndex
+from typing import Any, Final, Generic, Self, SupportsIndex, cast
 
 from msgspec import structs
 
@@ -220,6 +220,10 @@ class PlainCalls(Generic[Value]):
     def read_order(self, answer: bytes, /) -> Order[Value]:
         """The order that an answer is about, with all its trades."""
         return plain_answers.read_order(self.decoder, answer, self.time)
+
+    def report(self, answer: bytes, time: int, /) -> None:
+        """Report an answer that sets no stop price.  The book must keep reports."""
+        cast("Reporter", self.reporter).add(answer, time)
 
     def trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
         """Report an answer that is about no single order, and return its trades."""

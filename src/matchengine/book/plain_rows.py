@@ -1,11 +1,12 @@
 """Runs the rows of a replay, and writes price levels into arrays.  ``fast_rows.pyx`` has equal results.
 
-Rules of this file.  Each row is executed at its own time, after what is due by then.  The engine's reports are returned
-without a header, and their field ``command`` is the number of a row.  For what was due, that is the row which follows.
+Rules of this file.  Each row is executed after what is due by its time.  The engine's reports are returned without a
+header, and their field ``command`` is the number of a row.  For what was due, that is the row which follows.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,6 +15,7 @@ from matchengine.book.scales import Scale
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, COMMAND_BYTES, REPORT_BYTES, pack_batch
 from matchengine.exchange.layout import KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
 
 if TYPE_CHECKING:
     from matchengine.book.rows import Rows
@@ -69,19 +71,22 @@ class RowRunner:
         reports = bytearray()
         while start < end:
             after = self._end_of_group(start, end)
-            reports += self._execute(self._records(start, after), self._times[start], start)
+            reports += self._execute(self._records(start, after), self._times[after - 1], start)
             if self._writer is not None:
                 self._writer.write(start)
             start = after
         return reports
 
     def _end_of_group(self, start: int, end: int) -> int:
-        """Rows with one time are executed together, unless each needs its own price levels or attributes."""
-        after = start + 1
-        if self._writer is None and self._rows.attributes is None:
-            while after < end and self._times[after] == self._times[start]:
-                after += 1
-        return after
+        """A batch of the engine is slow to start, so it takes all rows between which nothing can fall due."""
+        if self._writer is not None or self._rows.attributes is not None:
+            return start + 1
+        now = self._times[start]
+        # A row can itself make something due: the end of a volatility auction, or that of a DAY order.
+        if self._engine.rule(INSTRUMENT, Rule.AUCTION_TIME):
+            return bisect_right(self._times, now, start, end)
+        next_due = min(self._engine.next_end() or MAX_INT64, now - now % A_DAY + A_DAY)
+        return bisect_right(self._times, max(now, next_due - 1), start, end)
 
     def _records(self, start: int, end: int) -> bytes:
         attributes = b"" if self._rows.attributes is None else self._rows.attributes[start]

@@ -8,12 +8,12 @@ from typing import Any, Final
 from msgspec import structs
 
 from matchengine.book.plain_answers import Decoder
+from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.plain_rows import RowRunner
 from matchengine.book.records import Replay
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Scale
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
-from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, ExecType, Reason, Side
 from matchengine.util.extras import needs_extra
 
@@ -43,14 +43,13 @@ _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 class Replayer:
     """Replays on the engine of a book, whose lock the caller holds."""
 
-    def __init__(
-        self, engine: MatchingEngine, prices: Scale, quantities: Scale, decoder: Decoder, reporter: Reporter | None
-    ) -> None:
-        self._engine = engine
-        self._prices = prices
-        self._quantities = quantities
-        self._decoder = decoder
-        self._reporter = reporter
+    def __init__(self, calls: PlainCalls[Any]) -> None:
+        self._engine = calls.engine
+        self._prices = calls.prices
+        self._quantities = calls.quantities
+        self._decoder = calls.decoder
+        self._reporter = calls.reporter
+        self._report = calls.report
 
     def replay(
         self, first: Any, keywords: Mapping[str, Any], *, levels: object, until: object, ignore: Collection[str]
@@ -128,10 +127,11 @@ class Replayer:
             reports += self._advance_to(runner, time, row)
             answer = runner.run(row, row + 1)
             reports += answer
-            command = None
             if rows.attributes is not None and rows.attributes[row]:
                 (command,) = unpack_commands(rows.attributes[row] + rows.commands[row].tobytes())
-            reporter.add(_NO_HEADER + answer, time, command)
+                reporter.add(_NO_HEADER + answer, time, command)
+            else:
+                self._report(_NO_HEADER + answer, time)
         return reports
 
     def _named(self, commands: Array) -> Array:
@@ -148,7 +148,7 @@ class Replayer:
     def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytearray:
         reports = runner.advance_to(time, next_row)
         if reports and self._reporter:
-            self._reporter.add(_NO_HEADER + reports, time)
+            self._report(_NO_HEADER + reports, time)
         return reports
 
 
