@@ -1,11 +1,10 @@
-# cython: auto_pickle=False, binding=False
+# cython: auto_pickle=False, binding=False, always_allow_keywords=False
 """The frequent calls of an order book, compiled.  Each fills one command, and lets the kernel execute it.
 
 Rules of this file.  No argument is refused here.  A call whose arguments are not all plainly right goes, before it has
 changed anything, to the same method of ``PlainCalls``, which has the checks and the errors.
 """
 
-cimport cython
 from cpython.bytes cimport PyBytes_AsString
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
@@ -49,7 +48,8 @@ cdef class CompiledCalls:
 
     cdef public Lock lock
     cdef public int64_t time
-    cdef public object decoder, reporter
+    cdef public uint64_t last_unnamed
+    cdef public object reporter
     cdef Kernel kernel
     cdef Reader reader
     cdef Counts ticks, lots
@@ -99,8 +99,8 @@ cdef class CompiledCalls:
         self.lock.acquire()
         try:
             if cl_ord_id is None:
-                self.decoder.last_unnamed = name = self.decoder.last_unnamed + 1
-                request.command.cl_ord_id = name
+                self.last_unnamed += 1
+                request.command.cl_ord_id = self.last_unnamed
             return self._send(request, cl_ord_id)
         finally:
             self.lock.release()
@@ -216,7 +216,8 @@ cdef class CompiledCalls:
         # The kernel does this in one call, which Ctrl-C cannot leave half done.
         cdef Reports reports
         self.kernel.add_texts(text)
-        self.kernel.run(<const Command*> PyBytes_AsString(records), len(records) // sizeof(Command), self.time, &reports)
+        cdef const Command* first = <const Command*> PyBytes_AsString(records)
+        self.kernel.run(first, len(records) // sizeof(Command), self.time, &reports)
         return _answer_of(reports, self.time)
 
     def read_order(self, bytes answer not None, /):
@@ -227,13 +228,11 @@ cdef class CompiledCalls:
 
     @property
     def best_bid(self):
-        cdef Quote quote = self._quote()
-        return self.reader.prices.of(quote.bid) if quote.bid else None
+        return self._best(BUY)
 
     @property
     def best_ask(self):
-        cdef Quote quote = self._quote()
-        return self.reader.prices.of(quote.ask) if quote.ask else None
+        return self._best(SELL)
 
     @property
     def spread(self):
@@ -244,6 +243,13 @@ cdef class CompiledCalls:
     def midpoint(self):
         cdef Quote quote = self._quote()
         return self.midpoints.of_sum(<uint128_t> quote.bid + quote.ask) if quote.bid and quote.ask else None
+
+    cdef object _best(self, uint8_t side):
+        cdef State* state = &self.kernel.state
+        self.lock.acquire()
+        cdef int64_t ticks = best_price(state, instrument_at(state, INSTRUMENT), side)
+        self.lock.release()
+        return self.reader.prices.of(ticks) if ticks else None
 
     cdef Quote _quote(self) except *:
         cdef State* state = &self.kernel.state
@@ -267,6 +273,21 @@ cdef class CompiledCalls:
 
 class FastCalls(CompiledCalls, PlainCalls):
     """``PlainCalls`` for an engine whose orders are in the kernel."""
+
+
+cdef object FAST_CALLS = FastCalls
+
+
+def best_bid(book):
+    """The getter of ``OrderBook.best_bid``."""
+    calls = book._OrderBook__calls
+    return (<CompiledCalls> calls)._best(BUY) if type(calls) is FAST_CALLS else calls.best_bid
+
+
+def best_ask(book):
+    """The getter of ``OrderBook.best_ask``."""
+    calls = book._OrderBook__calls
+    return (<CompiledCalls> calls)._best(SELL) if type(calls) is FAST_CALLS else calls.best_ask
 
 
 # The best prices in ticks; 0 for an empty side.
@@ -376,8 +397,11 @@ cdef inline const OrderRow* _row_of(const State* state, const Target* target) no
 
 cdef uint64_t _client_id_of(value) except? 0:
     """0 for what is not plainly right."""
+    cdef int64_t whole = whole_of(value)
+    if whole != UNCLEAR:
+        return whole
     cdef str text = text_of(value)
-    return max(whole_of(value), 0) if text is None else <uint64_t> number_of(text)
+    return 0 if text is None else number_of(text)
 
 
 cdef inline int64_t _account_of(value) except? -2:

@@ -1,4 +1,5 @@
 cimport cython
+from cpython.object cimport PyObject
 from libc.stdint cimport int64_t
 
 from matchengine.exchange.kernel.records cimport uint128_t
@@ -7,7 +8,12 @@ cdef enum:
     # In the place of a number: the argument is not plainly right, so plain Python has to look at it.
     UNCLEAR = -1
     # A power of two.
-    SHARED_DECIMALS = 8192
+    SHARED_DECIMALS = 1024
+
+# A Decimal that was made lately, and its number of steps.  It owns a reference.
+cdef struct Shared:
+    int64_t count
+    PyObject* decimal
 
 
 @cython.final
@@ -37,12 +43,13 @@ cdef class Values:
     cdef int64_t max_exact
     cdef object step
     cdef bint is_step_one
-    # Decimals that were made lately, and their numbers of steps, by the low bits of those.
-    cdef list decimals
-    cdef int64_t counts[SHARED_DECIMALS]
+    # By the low bits of their counts.
+    cdef Shared shared[SHARED_DECIMALS]
 
     cdef object of(self, int64_t count)
     cdef object of_sum(self, uint128_t count)
+    cdef object _new_decimal(self, int64_t count)
+    cdef object _float(self, int64_t count)
 
 
 cdef int64_t whole_of(value) except? -2

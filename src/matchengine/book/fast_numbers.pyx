@@ -6,8 +6,10 @@ else is UNCLEAR, and so is each value that plain Python refuses.
 """
 
 cimport cython
-from cpython.float cimport PyFloat_AsDouble
-from cpython.long cimport PyLong_AsLongLongAndOverflow
+from cpython.float cimport PyFloat_AsDouble, PyFloat_CheckExact
+from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_CheckExact
+from cpython.object cimport PyObject
+from cpython.ref cimport Py_INCREF, Py_XDECREF
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.float cimport DBL_EPSILON, FLT_EPSILON
 from libc.math cimport fabs, rint
@@ -46,9 +48,9 @@ cdef class Counts:
         self.float_step = scale.float_step
 
     cdef int64_t of(self, value) except? -2:
-        if type(value) is float:
+        if PyFloat_CheckExact(value):
             return self._of_float(value, DBL_EPSILON)
-        if type(value) is int:
+        if PyLong_CheckExact(value):
             return self._of_whole(whole_of(value))
         if type(value) is str or type(value) is DECIMAL:
             return self._of_text(str(value))
@@ -127,21 +129,33 @@ cdef class Values:
         self.max_exact = (1 << 53) // scale.units
         self.step = scale.values[1]
         self.is_step_one = scale.units == 1 and scale.decimals == 0
-        self.decimals = [] if has_floats else [scale.values[0]] * SHARED_DECIMALS
+
+    def __dealloc__(self):
+        for place in range(SHARED_DECIMALS):
+            Py_XDECREF(self.shared[place].decimal)
 
     cdef object of(self, int64_t count):
         if self.has_floats:
-            # Both sides of the division are exact, so it rounds only once.
-            if -self.max_exact <= count <= self.max_exact:
-                return count * self.units / self.units_in_one
-            return self.plain[count]
-        cdef Py_ssize_t place = count & (SHARED_DECIMALS - 1)
-        if self.counts[place] == count:
-            return self.decimals[place]
+            return self._float(count)
+        cdef const Shared* shared = &self.shared[count & (SHARED_DECIMALS - 1)]
+        if shared.decimal and shared.count == count:
+            return <object> shared.decimal
+        return self._new_decimal(count)
+
+    cdef object _new_decimal(self, int64_t count):
         value = DECIMAL(count) if self.is_step_one else multiply(self.step, count)
-        self.decimals[place] = value
-        self.counts[place] = count
+        cdef Shared* shared = &self.shared[count & (SHARED_DECIMALS - 1)]
+        cdef PyObject* old = shared.decimal
+        Py_INCREF(value)
+        shared[0] = Shared(count, <PyObject*> value)
+        Py_XDECREF(old)
         return value
+
+    cdef object _float(self, int64_t count):
+        # Both sides of the division are exact, so it rounds only once.
+        if -self.max_exact <= count <= self.max_exact:
+            return count * self.units / self.units_in_one
+        return self.plain[count]
 
     cdef object of_sum(self, uint128_t count):
         return self.of(<int64_t> count) if count <= <uint128_t> INT64_MAX else self.plain[integer_of(count)]
@@ -150,7 +164,7 @@ cdef class Values:
 cdef int64_t whole_of(value) except? -2:
     """An integer from 0 to INT64_MAX, or UNCLEAR."""
     cdef int overflow
-    if type(value) is not int and _numpy_kind(value) != WHOLE:
+    if not PyLong_CheckExact(value) and _numpy_kind(value) != WHOLE:
         return UNCLEAR
     # An overflow gives -1.
     return max(PyLong_AsLongLongAndOverflow(value, &overflow), UNCLEAR)
@@ -160,7 +174,7 @@ cdef str text_of(value):
     """None for all that is not a text."""
     if type(value) is str:
         return value
-    return str(value) if type(value) is not int and _numpy_kind(value) == TEXT else None
+    return str(value) if _numpy_kind(value) == TEXT else None
 
 
 cdef int _numpy_kind(value) except -1:

@@ -1,4 +1,4 @@
-# cython: auto_pickle=False
+# cython: auto_pickle=False, boundscheck=False, wraparound=False
 """Makes a book's records from the kernel's own memory, with the results of ``plain_answers.py`` and ``reports.py``.
 
 Rules of this file.  The caller holds the book's lock, so the kernel's rows and reports stay where they are.
@@ -8,6 +8,7 @@ cimport cython
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.book.fast_numbers cimport Values
+from matchengine.book.fast_objects cimport call_11, new_named_tuple, pack_2, pack_4, pack_11
 from matchengine.exchange.kernel cimport texts
 from matchengine.exchange.kernel.codes cimport AUCTION, BUY, EXEC_CANCEL_REJECTED, EXEC_REJECTED, EXEC_TRADE, SELL
 from matchengine.exchange.kernel.kernel cimport Kernel, Reports
@@ -17,16 +18,6 @@ from matchengine.exchange.kernel.state cimport Text, instrument_at, key_of
 
 from matchengine.book import plain_answers, records
 from matchengine.book.reports import REPORT_TYPES
-
-cdef extern from "Python.h":
-    """
-    /* tuple.__new__(type, *arguments).  The constructor of a named tuple is written in Python, and is far slower. */
-    static PyObject* new_named_tuple(PyObject* type, PyObject* arguments) {
-        newfunc new_tuple = (newfunc) PyType_GetSlot(&PyTuple_Type, Py_tp_new);
-        return new_tuple((PyTypeObject*) type, arguments, NULL);
-    }
-    """
-    object new_named_tuple(object type, tuple arguments)
 
 cdef object Order = records.Order
 cdef object Trade = records.Trade
@@ -95,11 +86,11 @@ cdef class Reader:
         return 0
 
     cdef object depth(self, uint32_t instrument, int64_t most):
-        cdef tuple fields = (self._levels(instrument, BUY, most), self._levels(instrument, SELL, most))
-        return new_named_tuple(Depth, (fields,))
+        return new_named_tuple(Depth, pack_2(self._levels(instrument, BUY, most), self._levels(instrument, SELL, most)))
 
     cdef object _order(self, const Report* report, status, reason, uint64_t cl_ord_id, tuple trades):
-        return Order(
+        return call_11(
+            Order,
             report.order_id,
             NAMED_SIDES[report.side],
             self.prices.of(report.price) if report.price else None,
@@ -114,8 +105,7 @@ cdef class Reader:
         )
 
     cdef object _trade(self, const Report* taker, const Report* maker, int64_t time):
-        # Cython 3.3 never finishes inferring the type of a tuple of const fields.
-        cdef tuple fields = (
+        fields = pack_11(
             taker.trade_id,
             time,
             self.prices.of(taker.last_px),
@@ -128,7 +118,7 @@ cdef class Reader:
             self._client_id(taker.account, taker.cl_ord_id),
             self._client_id(maker.account, maker.cl_ord_id),
         )
-        return new_named_tuple(Trade, (fields,))
+        return new_named_tuple(Trade, fields)
 
     cdef object _client_id(self, uint32_t account, uint64_t number):
         if number <= <uint64_t> INT64_MAX:
@@ -140,12 +130,12 @@ cdef class Reader:
         cdef uint32_t slot = instrument_at(&self.kernel.state, instrument).book[side].best
         cdef const Level* level
         cdef list levels = []
-        cdef tuple fields
         named_side = NAMED_SIDES[side]
         while slot and most:
             level = level_at(&self.kernel.state.pools.ladders, slot)
-            fields = (named_side, self.prices.of(key_of(side, level.key)), self.quantities.of_sum(level.shown), level.count)
-            levels.append(new_named_tuple(PriceLevel, (fields,)))
+            price = self.prices.of(key_of(side, level.key))
+            quantity = self.quantities.of_sum(level.shown)
+            levels.append(new_named_tuple(PriceLevel, pack_4(named_side, price, quantity, level.count)))
             slot = level.worse
             most -= 1
         return levels

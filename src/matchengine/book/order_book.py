@@ -9,14 +9,11 @@ from __future__ import annotations
 
 import copyreg
 from collections.abc import Callable, Collection
-from contextlib import suppress
 from copy import deepcopy
 from datetime import datetime
 from decimal import Decimal
-from functools import partial, update_wrapper
-from operator import attrgetter
 from types import GenericAlias
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, TypeVar, Unpack, cast, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
 
 from matchengine.book import arguments
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
@@ -34,13 +31,6 @@ from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Phase, Rule
 
-#: The calls of a book whose orders are in the kernel.
-KernelCalls: type[PlainCalls[Any]] = PlainCalls
-with suppress(ImportError):
-    from matchengine.book.fast_calls import FastCalls
-
-    KernelCalls = FastCalls
-
 #: A book with floats or reports has this format, which older versions refuse.  They still open all other books.
 _PICKLE_FORMAT: Final = 2
 _PLAIN_PICKLE_FORMAT: Final = 1
@@ -49,8 +39,6 @@ _PRINTED_LEVELS: Final = 10
 #: With these methods, a subclass decides how it is pickled and copied.
 _STATE_METHODS: Final = ("__getstate__", "__setstate__")
 _PICKLE_METHODS: Final = (*_STATE_METHODS, "__reduce__", "__reduce_ex__", "__getnewargs__", "__getnewargs_ex__")
-
-_Getter = TypeVar("_Getter", bound=Callable[..., Any])
 
 
 if TYPE_CHECKING:
@@ -65,10 +53,14 @@ else:
         __class_getitem__ = classmethod(GenericAlias)
 
 
-def _without_frame(getter: _Getter) -> _Getter:
-    """For a getter that returns the same property of the calls.  A Python frame would take longer than the property."""
-    forward = partial(attrgetter(f"_OrderBook__calls.{getter.__name__}"))
-    return cast("_Getter", update_wrapper(forward, getter))
+class _CompiledProperty(property):
+    """Runs a compiled getter, which has no annotations, and shows the plain one that it replaces."""
+
+    plain: Callable[[Any], Any] | None = None
+
+    @property
+    def fget(self) -> Callable[[Any], Any] | None:  # type: ignore[override]
+        return self.plain or super().fget
 
 
 class OrderBook(_Generic[Value]):
@@ -335,25 +327,21 @@ class OrderBook(_Generic[Value]):
             return arguments.word_for(Phase(calls.engine.rule(INSTRUMENT, Rule.PHASE)))
 
     @property
-    @_without_frame
     def best_bid(self) -> Value | None:
         """The highest displayed price of a buyer, or None."""
         return self.__calls.best_bid
 
     @property
-    @_without_frame
     def best_ask(self) -> Value | None:
         """The lowest displayed price of a seller, or None."""
         return self.__calls.best_ask
 
     @property
-    @_without_frame
     def spread(self) -> Value | None:
         """The best ask minus the best bid; None if a side is empty."""
         return self.__calls.spread
 
     @property
-    @_without_frame
     def midpoint(self) -> Value | None:
         """The mean of the best bid and ask, which may lie between two ticks; None if a side is empty."""
         return self.__calls.midpoint
@@ -507,7 +495,7 @@ class OrderBook(_Generic[Value]):
             state = {
                 "format": _PLAIN_PICKLE_FORMAT,
                 "snapshot": [*calls.engine.snapshot()],
-                "last_unnamed": calls.decoder.last_unnamed,
+                "last_unnamed": calls.last_unnamed,
                 "attributes": vars(self),
             }
             if calls.decoder.has_floats:
@@ -527,6 +515,27 @@ class OrderBook(_Generic[Value]):
             calls.reporter.restore(state["reporter"])
         self.__calls = calls
         vars(self).update(state["attributes"])
+
+
+def _compile_property(getter: Callable[[Any], Any]) -> None:
+    """A Python frame would take as long as all the rest of reading a best price."""
+    plain: property = vars(OrderBook)[getter.__name__]
+    compiled = _CompiledProperty(getter)
+    compiled.plain = plain.fget
+    compiled.__doc__ = plain.__doc__
+    setattr(OrderBook, getter.__name__, compiled)
+
+
+#: The calls of a book whose orders are in the kernel.
+KernelCalls: type[PlainCalls[Any]]
+try:
+    from matchengine.book import fast_calls
+except ImportError:
+    KernelCalls = PlainCalls
+else:
+    KernelCalls = fast_calls.FastCalls
+    _compile_property(fast_calls.best_bid)
+    _compile_property(fast_calls.best_ask)
 
 
 def _calls_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> PlainCalls[Any]:

@@ -23,15 +23,11 @@ REASON_NAMES: Final = {int(each): each.name if each else None for each in Reason
 class Decoder:
     """Knows what the numbers of one engine mean to the caller."""
 
-    def __init__(
-        self, engine: MatchingEngine, prices: Scale, quantities: Scale, last_unnamed: int, *, floats: bool
-    ) -> None:
+    def __init__(self, engine: MatchingEngine, prices: Scale, quantities: Scale, *, floats: bool) -> None:
         self._engine = engine
         self.has_floats = floats
         self.prices = prices.results(floats=floats)
         self.quantities = quantities.results(floats=floats)
-        #: The engine needs a client id for each order.  Those without one get the numbers after FIRST_TEXT, up to this.
-        self.last_unnamed = last_unnamed
 
     def client_id(self, account: int, number: int) -> int | str | None:
         """The id that the caller has given an order, if any."""

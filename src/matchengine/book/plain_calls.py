@@ -49,7 +49,9 @@ class PlainCalls(Generic[Value]):
         self.quantities = shared_scale("lot", instrument.lot_size, instrument.quantity_decimals)
         self.half_ticks = shared_scale("half tick", 5 * instrument.tick_size, instrument.price_decimals + 1)
         self.commands = Commands(self.prices, self.quantities)
-        self.decoder = Decoder(engine, self.prices, self.quantities, last_unnamed, floats=floats)
+        self.decoder = Decoder(engine, self.prices, self.quantities, floats=floats)
+        #: The engine needs a client id for each order.  Those without one get the numbers after FIRST_TEXT, up to this.
+        self.last_unnamed = last_unnamed
         self.price_values: dict[int, Value] = self.decoder.prices
         self.quantity_values: dict[int, Value] = self.decoder.quantities
         self.reporter: Reporter | None = None
@@ -59,7 +61,7 @@ class PlainCalls(Generic[Value]):
     def copy(self) -> Self:
         """An independent one in the same state."""
         with self.lock:
-            twin = type(self)(self.engine.clone(), self.decoder.last_unnamed, floats=self.decoder.has_floats)
+            twin = type(self)(self.engine.clone(), self.last_unnamed, floats=self.decoder.has_floats)
             if self.reporter:
                 twin.reporter = self.reporter.copy(twin.engine, twin.decoder)
         return twin
@@ -123,7 +125,7 @@ class PlainCalls(Generic[Value]):
                 attributes = structs.replace(command.attributes, oco_leg=found.cl_ord_id)
                 command = structs.replace(command, attributes=attributes)
             if not name:
-                self.decoder.last_unnamed = name = self.decoder.last_unnamed + 1
+                self.last_unnamed = name = self.last_unnamed + 1
             return self._send(structs.replace(command, account=account, cl_ord_id=name), cl_ord_id)
 
     # --- cancels and amendments ------------------------------------------------------------

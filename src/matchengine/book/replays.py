@@ -12,6 +12,7 @@ from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.plain_rows import RowRunner
 from matchengine.book.records import Replay
 from matchengine.book.reports import Reporter
+from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
 from matchengine.exchange.types import CommandType, ExecType, Reason, Side
@@ -21,7 +22,7 @@ with needs_extra("data"):
     import numpy as np
 
     from matchengine.book.columns import Array, parse_table_time
-    from matchengine.book.depth_arrays import empty_depth, parse_levels, row_code
+    from matchengine.book.depth_arrays import empty_depth, parse_levels
     from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
     from matchengine.book.tables import Table, is_table
 
@@ -44,12 +45,12 @@ class Replayer:
     """Replays on the engine of a book, whose lock the caller holds."""
 
     def __init__(self, calls: PlainCalls[Any]) -> None:
+        self._calls = calls
         self._engine = calls.engine
         self._prices = calls.prices
         self._quantities = calls.quantities
         self._decoder = calls.decoder
         self._reporter = calls.reporter
-        self._report = calls.report
 
     def replay(
         self, first: Any, keywords: Mapping[str, Any], *, levels: object, until: object, ignore: Collection[str]
@@ -65,15 +66,15 @@ class Replayer:
             count = int(rows.times.searchsorted(stop_time, side="right"))
             rest = rows.part(count, len(rows))
             rows = rows.part(0, count)
-        code = row_code(self._engine)
+        loops = loops_for(self._engine)
         depth = None
         writer = None
         if levels is not None:
             width = parse_levels(levels, len(rows))
             depth = empty_depth((len(rows), width))
-            writer = code.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
+            writer = loops.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
         rows = structs.replace(rows, commands=self._named(rows.commands))
-        runner = code.RowRunner(self._engine, rows, writer)
+        runner = loops.RowRunner(self._engine, rows, writer)
         outcomes = _Outcomes(rows, self._decoder)
         self._execute(runner, rows, outcomes)
         if stop_time is not None:
@@ -131,7 +132,7 @@ class Replayer:
                 (command,) = unpack_commands(rows.attributes[row] + rows.commands[row].tobytes())
                 reporter.add(_NO_HEADER + answer, time, command)
             else:
-                self._report(_NO_HEADER + answer, time)
+                self._calls.report(_NO_HEADER + answer, time)
         return reports
 
     def _named(self, commands: Array) -> Array:
@@ -140,15 +141,15 @@ class Replayer:
         if count := int(is_unnamed.sum()):
             # NumPy would copy records field by field, which is several times as slow.
             commands = commands.view(np.uint8).copy().view(commands.dtype)
-            first_name = np.uint64(self._decoder.last_unnamed + 1)
+            first_name = np.uint64(self._calls.last_unnamed + 1)
             commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
-            self._decoder.last_unnamed += count
+            self._calls.last_unnamed += count
         return commands
 
     def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytearray:
         reports = runner.advance_to(time, next_row)
         if reports and self._reporter:
-            self._report(_NO_HEADER + reports, time)
+            self._calls.report(_NO_HEADER + reports, time)
         return reports
 
 
