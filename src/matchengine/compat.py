@@ -17,7 +17,6 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
 from itertools import chain
-from pkgutil import iter_modules
 from types import FrameType, ModuleType, SimpleNamespace
 from typing import Annotated, Any, Final, TypeVar, cast
 
@@ -353,7 +352,8 @@ def _successor(module: str) -> str:
     if not (parent and _is_package(parent)):
         return ""
     # The successor may have sorted its modules into folders since.
-    folders = [f"{parent}.{each.name}" for each in iter_modules(import_module(parent).__path__) if each.ispkg]
+    modules = _find("pkgutil:iter_modules")(import_module(parent).__path__)
+    folders = [f"{parent}.{each.name}" for each in modules if each.ispkg]
     return next((f"{place}.{name}" for place in (parent, *folders) if find_spec(f"{place}.{name}")), "")
 
 

@@ -13,8 +13,8 @@ book.limit(BUY, 1, 1)
 book.limit(SELL, 1, 1)
 print(*sys.modules)
 """
-#: Each would add a tenth or more to the time of the import.
-NOT_NEEDED = {"asyncio", "google.protobuf", "grpc", "matchengine.replication", "numpy", "pandas"}
+#: Each would add much to the time of the import.
+NOT_NEEDED = {"asyncio", "google.protobuf", "grpc", "hashlib", "matchengine.replication", "numpy", "pandas"}
 
 
 def test_a_first_book_loads_nothing_large_that_it_does_not_need():

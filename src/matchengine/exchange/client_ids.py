@@ -6,11 +6,14 @@ its hash.  The exchange remembers such texts for a while, so that reports can be
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Callable, Iterator
+from functools import cache
 from struct import Struct
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from hashlib import blake2b
 
 #: As FIX, Binance and Coinbase clients use them.
 MAX_TEXT_ID: Final = 36
@@ -21,8 +24,6 @@ REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.
 _IS_TEXT: Final = re.compile(rb"[\x21-\x7e]{1,%d}+" % MAX_TEXT_ID).fullmatch
-#: To copy this takes less time than to make a hash with its size.
-_new_hash: Final = hashlib.blake2b(digest_size=8).copy
 #: account, length; the text follows.
 _TEXT: Final = Struct("<IB")
 _SIZE: Final = Struct("<I")
@@ -45,10 +46,18 @@ def _is_number(text: bytes) -> bool:
 
 def _number(text: bytes) -> int:
     # Every node has to find the same number.  Python's own ``hash`` differs from process to process.
-    digest = _new_hash()
+    digest = _empty_hash().copy()
     digest.update(text)
     word: int = _WORD.unpack(digest.digest())[0]
     return FIRST_TEXT | word
+
+
+@cache
+def _empty_hash() -> blake2b:
+    """To copy this takes less time than to make a hash with its size."""
+    import hashlib  # noqa: PLC0415 - it loads OpenSSL, which an order book without texts does not need
+
+    return hashlib.blake2b(digest_size=8)
 
 
 def pack_text(account: int, text: str) -> bytes:

@@ -7,7 +7,6 @@ reference book.
 
 from __future__ import annotations
 
-import hashlib
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from copy import deepcopy
@@ -559,6 +558,8 @@ class MatchingEngine(EngineQueries):
         futures = futures_snapshot.freeze(self.futures, with_timers=has_timers) if self.futures.markets else []
 
         def finish() -> bytes:
+            import hashlib  # noqa: PLC0415 - it loads OpenSSL, which an order book does not need
+
             digest = hashlib.sha256()
             for chunk in chain(state, (sessions,), futures):
                 digest.update(chunk)
