@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from matchengine import BUY, SELL, OrderBook
-from matchengine.book import depth_arrays, plain_rows, replays
+from matchengine.book import plain_rows, replays, row_loops
 from matchengine.exchange.codec import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.exchange.types import A_DAY
@@ -58,17 +58,17 @@ def results_of(table, levels, reports, auction_time):
 @pytest.mark.parametrize("levels", [None, 3])
 @pytest.mark.parametrize(("has_terms", "auction_time"), [(False, 0), (False, 7), (True, 7)])
 def test_the_compiled_loop_equals_the_plain_one(monkeypatch, has_terms, auction_time, levels, reports):
-    assert depth_arrays.fast_rows is not plain_rows
+    assert row_loops.fastest is not plain_rows
     table = random_table(has_terms=has_terms)
     with monkeypatch.context() as patch:
-        patch.setattr(depth_arrays, "fast_rows", plain_rows)
+        patch.setattr(row_loops, "fastest", plain_rows)
         expected = results_of(table, levels, reports, auction_time)
     monkeypatch.setattr(replays, "_BATCH_ROWS", 7)
     np.testing.assert_equal(results_of(table, levels, reports, auction_time), expected)
 
 
 def test_the_plain_loop_takes_more_rows_and_texts_than_a_batch_holds(monkeypatch):
-    monkeypatch.setattr(depth_arrays, "fast_rows", plain_rows)
+    monkeypatch.setattr(row_loops, "fastest", plain_rows)
     names = [f"{number:x>36}" for number in range(2 * MAX_COMMANDS)]
     book = OrderBook()
     assert not book.replay(BUY, 5, 10, cl_ord_id=names).rejections
@@ -128,7 +128,9 @@ TEXTS = [
 
 
 @pytest.mark.parametrize("value", [*TEXTS, *map(Decimal, TEXTS), " 1_0 ", "ten", 99.95, 99.96, 7, -7, 2**70], ids=repr)
-def test_an_object_in_a_column_counts_as_in_a_single_call(value):
+@pytest.mark.parametrize("loops", [row_loops.fastest, plain_rows], ids=["fastest", "plain"])
+def test_an_object_in_a_column_counts_as_in_a_single_call(monkeypatch, loops, value):
+    monkeypatch.setattr(row_loops, "fastest", loops)
     column = np.array([type(value)(2), value], object)
     with localcontext(prec=2, traps=[]):
         expected = price_or_error(lambda book: book.limit(BUY, 1, value))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import time, timedelta
-from decimal import Context, Decimal, InvalidOperation, Overflow, Rounded
+from decimal import Decimal
 from functools import partial
 from itertools import repeat
 from operator import is_
@@ -19,6 +19,7 @@ from typing import Any, Final, TypeAlias
 
 import numpy as np
 
+from matchengine.book import row_loops
 from matchengine.book.arguments import parse_choice, parse_client_id, parse_flag, parse_time, parse_whole
 from matchengine.book.scales import Scale, is_near, shown
 from matchengine.exchange.types import MAX_INT64
@@ -31,7 +32,6 @@ _Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
 
 #: The methods that find and drop empty cells in pandas, Polars and Arrow.
 _NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))
-_MAX_DIGITS: Final = len(str(MAX_INT64))
 
 
 class MissingValueError(TypeError, ValueError):
@@ -111,7 +111,7 @@ class Column:
 
         def shortcut(cells: Array) -> tuple[Array, Array]:
             if cells.dtype.kind == "O":
-                counts = _exact_counts(cells.tolist(), scale)
+                counts = np.array(row_loops.fastest.counts_of(scale, cells.tolist()), np.int64)
                 return counts, counts > 0
             is_float = cells.dtype.kind == "f"
             steps = cells.astype(np.float64, copy=False) / scale.float_step
@@ -213,27 +213,13 @@ def _plain_numbers(shortcut: _Shortcut, kinds: str, cells: Array) -> tuple[Array
 
 def _typed(values: Array) -> Array:
     """Objects as an array of numbers, if all are floats or all are integers that fit."""
-    types = set(map(type, values))
+    types = set(map(type, values.tolist()))
     if types == {float}:
         return values.astype(np.float64)
     if types == {int}:
         with suppress(OverflowError):
             return values.astype(np.int64)
     return values
-
-
-def _exact_counts(values: list[Any], scale: Scale) -> Array:
-    """The steps in each decimal or text; only zeros unless all are whole multiples of the step."""
-    if set(map(type, values)) <= {Decimal, str}:
-        # It raises an error instead of rounding, and for more digits than the engine's numbers have.
-        context = Context(prec=_MAX_DIGITS, Emin=0, Emax=_MAX_DIGITS, traps=[InvalidOperation, Overflow, Rounded])
-        step = Decimal(f"{scale.units}e-{scale.decimals}")
-        with suppress(ArithmeticError, ValueError):
-            steps = [*map(context.divide, map(Decimal, values), repeat(step))]
-            counts = [*map(int, steps)]
-            if counts == steps:
-                return np.array(counts, np.int64)
-    return np.zeros(len(values), np.int64)
 
 
 def _plain_wholes(cells: Array, lowest: int, highest: int) -> tuple[Array, Array]:
@@ -264,9 +250,12 @@ def _whole(field: str, value: Any) -> Any:
 
 
 def _are_empty(values: Array) -> Array:
-    types = set(map(type, values)) - {NoneType}
+    types = set(map(type, values.tolist())) - {NoneType}
     if types <= {str}:
         return ~values.astype(bool)
+    if types == {float}:
+        result: Array = np.isnan(values.astype(np.float64))
+        return result
     if types <= {int, Decimal}:
         return np.fromiter(map(is_, values, repeat(None)), bool, len(values))
     return np.fromiter(map(_is_empty, values), bool, len(values))
@@ -315,9 +304,11 @@ def _encoded(column: Any) -> tuple[Array, Array | None]:
             return _objects(_arrow_values(encoded.dictionary)), np.asarray(encoded.indices)
     if getattr(getattr(column, "dtype", None), "tz", None):
         return np.asarray(column, f"datetime64[{column.dtype.unit}]"), None
-    # NumPy would give the cells of a mixed list one type, and so turn True into 1, or round a large integer.
-    if isinstance(column, list | tuple) and len(set(map(type, column))) > 1:
-        return _different_values(list(column))
+    if isinstance(column, list | tuple):
+        types = set(map(type, column))
+        # NumPy would give the cells of a mixed list one type, and so turn True into 1, or round a large integer.
+        if len(types) > 1 or types & {str, Decimal}:
+            return _different_values(list(column))
     array = np.asarray(column)
     if array.ndim > 1:
         return _different_values(list(column))
@@ -335,11 +326,17 @@ def _arrow_values(array: Any) -> list[Any]:
 
 
 def _different_values(cells: list[Any]) -> tuple[Array, Array]:
+    types = set(map(type, cells)) - {NoneType}
     # Values of two types can be equal, as True and 1 are, although only one of them is right.
-    if len(set(map(type, cells)) - {str, NoneType}) <= 1:
+    are_comparable = len(types - {str}) <= 1
+    # It takes longer to look such a number up than to convert it.
+    are_numbers = types in ({Decimal}, {float}, {int})
+    if are_comparable and not are_numbers:
         with suppress(TypeError):
-            places = {value: place for place, value in enumerate(dict.fromkeys(cells))}
-            return _objects([*places]), np.fromiter(map(places.__getitem__, cells), np.intp, len(cells))
+            rows_by_value: dict[Any, int] = {}
+            first_rows = np.fromiter(map(rows_by_value.setdefault, cells, range(len(cells))), np.intp, len(cells))
+            places = np.cumsum(first_rows == np.arange(len(cells))) - 1
+            return _objects([*rows_by_value]), places[first_rows]
     return _objects(cells), np.arange(len(cells))
 
 

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from importlib import import_module
-from types import ModuleType
 from typing import Any, Final
 
-from matchengine.book import plain_rows
 from matchengine.book.arguments import parse_whole
+from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.util.extras import needs_extra
@@ -15,19 +13,9 @@ from matchengine.util.extras import needs_extra
 with needs_extra("data"):
     import numpy as np
 
-try:
-    fast_rows: ModuleType = import_module("matchengine.book.fast_rows")
-except ImportError:
-    fast_rows = plain_rows
-
 #: The most cells of one array.  All six arrays then take 6 GiB.
 _MAX_CELLS: Final = 2**27
 _MAX_LEVELS: Final = 2**20
-
-
-def row_code(engine: MatchingEngine) -> ModuleType:
-    """The module that runs rows and writes price levels for this engine."""
-    return fast_rows if engine.is_on_kernel else plain_rows
 
 
 def parse_levels(levels: object, rows: int) -> int:
@@ -54,5 +42,5 @@ def present_depth(engine: MatchingEngine, prices: Scale, quantities: Scale, leve
     """See :meth:`OrderBook.depth_arrays`.  The caller holds the book's lock."""
     width = parse_levels(levels, 1)
     depth = empty_depth(width)
-    row_code(engine).DepthWriter(engine, prices, quantities, depth, width).write(0)
+    loops_for(engine).DepthWriter(engine, prices, quantities, depth, width).write(0)
     return depth

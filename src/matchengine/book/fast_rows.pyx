@@ -1,5 +1,5 @@
 # cython: auto_pickle=False
-"""``plain_rows.py``, compiled, for an engine whose orders the kernel has.
+"""``plain_rows.py``, compiled.  The classes are for an engine whose orders are in the kernel.
 
 Rules of this file.  Ctrl-C cannot take effect within a row.  When a call ends, the engine has the time of the last row
 that was executed.
@@ -13,6 +13,7 @@ from libc.math cimport NAN
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
+from matchengine.book.fast_numbers cimport Counts
 from matchengine.exchange.kernel cimport names
 from matchengine.exchange.kernel.codes cimport BUY, SELL
 from matchengine.exchange.kernel.kernel cimport Kernel, Reports
@@ -32,6 +33,11 @@ cdef struct Step:
 
 cdef struct SideArrays:
     Py_buffer prices, quantities, orders
+
+
+def counts_of(scale, list values not None):
+    cdef Counts counts = Counts(scale)
+    return [max(counts.of(value), 0) for value in values]
 
 
 @cython.final

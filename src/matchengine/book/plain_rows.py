@@ -1,4 +1,4 @@
-"""Runs the rows of a replay, and writes price levels into arrays.  ``fast_rows.pyx`` has equal results.
+"""The loops over the rows of a replay, and over price levels.  ``fast_rows.pyx`` has equal results.
 
 Rules of this file.  Each row is executed after what is due by its time.  The engine's reports are returned without a
 header, and their field ``command`` is the number of a row.  For what was due, that is the row which follows.
@@ -7,6 +7,7 @@ header, and their field ``command`` is the number of a row.  For what was due, t
 from __future__ import annotations
 
 from bisect import bisect_right
+from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
@@ -23,6 +24,13 @@ if TYPE_CHECKING:
 #: The field ``command`` of ``layout.REPORT``, and its offset.
 _POSITION: Final = Struct("<I")
 _POSITION_AT: Final = 4
+
+
+def counts_of(scale: Scale, values: list[Any]) -> list[int]:
+    """The steps in each value; 0 for those that the caller has to check singly, among which are all wrong ones."""
+    with suppress(TypeError, ValueError):
+        return [scale.count(scale.name, value) for value in values]
+    return [0] * len(values)
 
 
 class DepthWriter:
