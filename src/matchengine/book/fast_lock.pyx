@@ -31,7 +31,9 @@ cdef class Lock:
 
     cdef int release(self) except -1:
         if self.gates:
-            self.gates.pop(0).release()
+            gate = self.gates[0]
+            del self.gates[0]
+            gate.release()
         else:
             self.is_held = False
         return 0
@@ -46,9 +48,10 @@ cdef class Lock:
         try:
             gate.acquire()
         except BaseException:
-            if gate in self.gates:
+            try:
                 self.gates.remove(gate)
-            else:
+            except ValueError:
+                # The lock has passed to this thread in the meantime.
                 self.release()
             raise
         return 0

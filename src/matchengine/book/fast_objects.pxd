@@ -1,4 +1,4 @@
-# Makes tuples and calls types with few calls of Python's functions, of which the limited API needs several for an item.
+# Makes a tuple, or calls a type, by one call into Python.  With the limited API, Cython needs several for each item.
 
 cdef extern from "Python.h":
     """

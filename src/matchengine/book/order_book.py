@@ -477,11 +477,12 @@ class OrderBook(_Generic[Value]):
         return twin
 
     @property
-    def __deepcopy__(self) -> Callable[[dict[int, Any]], Self] | None:  # noqa: PLE0302
-        # With None, the module ``copy`` goes the way of a pickle, on which a subclass has its say.
-        inherited = getattr(super(), "__deepcopy__", None)
-        is_custom = inherited or _overrides(type(self), _PICKLE_METHODS) or type(self) in copyreg.dispatch_table
-        return inherited if is_custom else self.__deep_copy
+    def __deepcopy__(self) -> Callable[[dict[int, Any]], Self]:  # noqa: PLE0302
+        # Where this attribute is missing, the module ``copy`` goes the way of a pickle, in which a subclass has a say.
+        has_own_way = _overrides(type(self), _PICKLE_METHODS) or type(self) in copyreg.dispatch_table
+        if has_own_way or hasattr(super(), "__deepcopy__"):
+            return super().__deepcopy__  # type: ignore[misc, no-any-return]
+        return self.__deep_copy
 
     def __deep_copy(self, memo: dict[int, Any]) -> Self:
         memo[id(self)] = twin = type(self).__new__(type(self))
