@@ -21,9 +21,9 @@ from matchengine.exchange.kernel.ladder cimport Level, level_at
 from matchengine.exchange.kernel.records cimport AnswerHeader, Command, Report, integer_of, uint128_t
 from matchengine.exchange.kernel.state cimport State, key_of
 
-from matchengine.book import commands
+from matchengine.book.commands import INSTRUMENT as BOOK_INSTRUMENT
 
-cdef uint32_t INSTRUMENT = commands.INSTRUMENT
+cdef uint32_t INSTRUMENT = BOOK_INSTRUMENT
 #: Floats hold every whole number up to this.
 cdef uint64_t MAX_EXACT_FLOAT = 1ULL << 53
 
@@ -124,15 +124,15 @@ cdef class RowRunner:
     cdef list attributes
     cdef int64_t time
 
-    def __cinit__(self, engine, rows, DepthWriter writer):
+    def __cinit__(self, engine, commands, times, attributes, DepthWriter writer):
         self.engine = engine
         self.kernel = <Kernel?> engine.kernel
         self.writer = writer
         self.time = engine.time
-        PyObject_GetBuffer(rows.commands, &self.commands, PyBUF_SIMPLE)
-        PyObject_GetBuffer(rows.times, &self.times, PyBUF_SIMPLE)
+        PyObject_GetBuffer(commands, &self.commands, PyBUF_SIMPLE)
+        PyObject_GetBuffer(times, &self.times, PyBUF_SIMPLE)
         self.row_count = min(self.commands.len // sizeof(Command), self.times.len // sizeof(int64_t))
-        self.attributes = None if rows.attributes is None else rows.attributes.tolist()
+        self.attributes = None if attributes is None else attributes.tolist()
 
     def __dealloc__(self):
         PyBuffer_Release(&self.commands)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from contextlib import suppress
 from struct import Struct
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.scales import Scale
@@ -17,9 +17,6 @@ from matchengine.exchange.codec import ANSWER_HEADER_BYTES, COMMAND_BYTES, REPOR
 from matchengine.exchange.layout import KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
-
-if TYPE_CHECKING:
-    from matchengine.book.rows import Rows
 
 #: The field ``command`` of ``layout.REPORT``, and its offset.
 _POSITION: Final = Struct("<I")
@@ -57,13 +54,15 @@ class DepthWriter:
 
 
 class RowRunner:
-    """Executes rows whose new orders all have ids.  A ``writer`` gets the price levels after each row."""
+    """Executes the arrays of ``Rows``; all new orders must have ids.  A ``writer`` gets the levels after each row."""
 
-    def __init__(self, engine: MatchingEngine, rows: Rows, writer: DepthWriter | None) -> None:
+    def __init__(
+        self, engine: MatchingEngine, commands: Any, times: Any, attributes: Any, writer: DepthWriter | None
+    ) -> None:
         self._engine = engine
-        self._rows = rows
-        self._commands = memoryview(rows.commands.view("u1"))
-        self._times: list[int] = rows.times.tolist()
+        self._attributes = attributes
+        self._commands = memoryview(commands.view("u1"))
+        self._times: list[int] = times.tolist()
         self._writer = writer
 
     def add_texts(self, records: bytes) -> None:
@@ -87,7 +86,7 @@ class RowRunner:
 
     def _end_of_group(self, start: int, end: int) -> int:
         """A batch of the engine is slow to start, so it takes all rows between which nothing can fall due."""
-        if self._writer is not None or self._rows.attributes is not None:
+        if self._writer is not None or self._attributes is not None:
             return start + 1
         now = self._times[start]
         # A row can itself make something due: the end of a volatility auction, or that of a DAY order.
@@ -97,7 +96,7 @@ class RowRunner:
         return bisect_right(self._times, max(now, next_due - 1), start, end)
 
     def _records(self, start: int, end: int) -> bytes:
-        attributes = b"" if self._rows.attributes is None else self._rows.attributes[start]
+        attributes = b"" if self._attributes is None else self._attributes[start]
         return attributes + self._commands[start * COMMAND_BYTES : end * COMMAND_BYTES]
 
     def _execute(self, records: bytes, time: int, first_row: int) -> bytearray:

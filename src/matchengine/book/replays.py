@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from msgspec import structs
-
 from matchengine.book.plain_answers import Decoder
 from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.plain_rows import RowRunner
@@ -73,8 +71,7 @@ class Replayer:
             width = parse_levels(levels, len(rows))
             depth = empty_depth((len(rows), width))
             writer = loops.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
-        rows = structs.replace(rows, commands=self._named(rows.commands))
-        runner = loops.RowRunner(self._engine, rows, writer)
+        runner = loops.RowRunner(self._engine, self._named(rows.commands), rows.times, rows.attributes, writer)
         outcomes = _Outcomes(rows, self._decoder)
         self._execute(runner, rows, outcomes)
         if stop_time is not None:
