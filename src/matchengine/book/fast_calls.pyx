@@ -11,13 +11,15 @@ from libc.string cimport memset
 
 from matchengine.book.fast_lock cimport Lock
 from matchengine.book.fast_numbers cimport UNCLEAR, Counts, Values, text_of, whole_of
+from matchengine.book.fast_objects cimport read_field
 from matchengine.book.fast_reading cimport Reader
 from matchengine.exchange.kernel cimport names
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.kernel cimport Kernel, Reports
+from matchengine.exchange.kernel.pool cimport fetch_bucket, prefetch
 from matchengine.exchange.kernel.records cimport AnswerHeader, Attributes, Command, Report, uint128_t
 from matchengine.exchange.kernel.state cimport (
-    Order as OrderRow, State, account_at, best_price, instrument_at, order_at, terms_of,
+    Order as OrderRow, State, account_at, best_price, instrument_at, order_at, slot_of, terms_of,
 )
 
 from functools import lru_cache
@@ -29,6 +31,9 @@ from matchengine.exchange.codec import pack_answer_header
 
 cdef uint32_t INSTRUMENT = commands.INSTRUMENT
 cdef object Order = records.Order
+cdef object ORDER_ID_FIELD = Order.order_id
+cdef object ACCOUNT_FIELD = Order.account
+cdef object SIDE_FIELD = Order.side
 cdef object NAMED_BUY = records.BUY
 cdef object NAMED_SELL = records.SELL
 cdef dict SIDES = arguments.SIDES
@@ -93,7 +98,8 @@ cdef class CompiledCalls:
         command.quantity = self.lots.of(quantity)
         if direction == UNCLEAR or owner == UNCLEAR or command.price == UNCLEAR or command.quantity == UNCLEAR:
             return False
-        return _fill_client_id(command, cl_ord_id) and _fill_terms(request, ord_type, terms)
+        command.how = ord_type | (IOC if ord_type == MARKET else GTC) << 4
+        return _fill_client_id(command, cl_ord_id) and (not terms or _fill_terms(request, ord_type, terms))
 
     cdef object _place(self, Request* request, cl_ord_id):
         self.lock.acquire()
@@ -173,6 +179,7 @@ cdef class CompiledCalls:
             if not row.order_id:
                 return self.unknown_order
             command.account = account_at(state, row.account).number
+            _fetch_neighbours(state, row, command.account)
             command.orig_cl_ord_id = row.cl_ord_id
             if order is not None and (command.account != target.account or row.side != target.side):
                 return None
@@ -295,6 +302,17 @@ cdef struct Quote:
     int64_t bid, ask
 
 
+cdef inline void _fetch_neighbours(const State* state, const OrderRow* row, uint32_t account) noexcept:
+    """In a large book, each of these is a cache miss, for which the kernel would wait in turn."""
+    fetch_bucket(&state.orders_by_name, names.code_of(state, account, row.cl_ord_id))
+    prefetch(&state.orders_by_name.links[slot_of(state, row)])
+    prefetch(&order_at(state, row.place.before).place)
+    prefetch(&order_at(state, row.place.behind).place)
+    prefetch(&order_at(state, row.older).newer)
+    prefetch(&order_at(state, row.newer).older)
+    prefetch(&row.notional)
+
+
 cdef Reports _reports_in(bytes answer) noexcept:
     cdef Reports reports
     reports.first = <const Report*> (PyBytes_AsString(answer) + sizeof(AnswerHeader))
@@ -337,7 +355,7 @@ cdef bint _fill_terms(Request* request, uint8_t ord_type, dict terms) except -1:
                 return False
         elif name != "self_trade" or not _fill_self_trade(&request.command, value):
             return False
-    cdef int64_t lasting = IOC if ord_type == MARKET and expire_time is None else GTC
+    cdef int64_t lasting = request.command.how >> 4 if expire_time is None else GTC
     if time_in_force is not None:
         lasting = _choice_of(time_in_force, TIMES_IN_FORCE)
     if expire_time is not None:
@@ -379,12 +397,15 @@ cdef bint _fill_target(Target* target, order, order_id, cl_ord_id, account) exce
         target.cl_ord_id = _client_id_of(cl_ord_id)
         target.account = _account_of(account)
         return target.cl_ord_id != 0 and target.account != UNCLEAR
-    if type(order) is Order:
-        order_id = order.order_id
-        target.account = _account_of(order.account)
-        side = order.side
-        target.side = BUY if side is NAMED_BUY else SELL if side is NAMED_SELL else UNCLEAR
-    target.order_id = whole_of(order_id)
+    if order is None:
+        target.order_id = whole_of(order_id)
+        return target.order_id != UNCLEAR
+    if type(order) is not Order:
+        return False
+    target.account = _account_of(read_field(ACCOUNT_FIELD, order))
+    side = read_field(SIDE_FIELD, order)
+    target.side = BUY if side is NAMED_BUY else SELL if side is NAMED_SELL else UNCLEAR
+    target.order_id = whole_of(read_field(ORDER_ID_FIELD, order))
     return target.order_id != UNCLEAR
 
 
@@ -414,7 +435,8 @@ cdef inline int64_t _side_of(value) except? -2:
         return BUY
     if value is NAMED_SELL:
         return SELL
-    return _choice_of(value, SIDES)
+    cdef int64_t number = whole_of(value)
+    return number if number in (BUY, SELL) else _choice_of(value, SIDES)
 
 
 cdef int64_t _choice_of(value, dict choices) except? -2:

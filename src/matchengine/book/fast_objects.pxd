@@ -1,4 +1,4 @@
-# Makes a tuple, or calls a type, by one call into Python.  With the limited API, Cython needs several for each item.
+# Makes and reads records with few calls into Python.  With the limited API, Cython needs several for each field.
 
 cdef extern from "Python.h":
     """
@@ -10,12 +10,17 @@ cdef extern from "Python.h":
         Py_XDECREF(arguments);
         return record;
     }
+    /* field.__get__(record), without a search for the field's name. */
+    static PyObject* read_field(PyObject* field, PyObject* record) {
+        return ((descrgetfunc) PyType_GetSlot(Py_TYPE(field), Py_tp_descr_get))(field, record, NULL);
+    }
     #define pack_2(...) PyTuple_Pack(2, __VA_ARGS__)
     #define pack_4(...) PyTuple_Pack(4, __VA_ARGS__)
     #define pack_11(...) PyTuple_Pack(11, __VA_ARGS__)
     #define call_with(...) PyObject_CallFunctionObjArgs(__VA_ARGS__, NULL)
     """
     object new_named_tuple(object type, object fields)
+    object read_field(object field, object record)
     object pack_2(object, object)
     object pack_4(object, object, object, object)
     object pack_11(object, object, object, object, object, object, object, object, object, object, object)
