@@ -1,141 +1,159 @@
-"""Measures one order book in a new process, and prints JSON: order_book_pass.py PACKAGE MEASURE RESTING_ORDERS."""
+"""Measures one order book in a new process, and prints JSON: python -m benchmarks.order_book_pass BOOK MEASURE SIZE.
 
-import copy
+Each row has its figure, and evidence of the work, which must be the same for all books.  An order is a side, a number
+of lots and a number of ticks.  The counts are shares of SIZE, which is a million in a full run.
+"""
+
+import gc
 import json
 import random
+import subprocess
 import sys
 import time
 
 import psutil
 
+from benchmarks.order_book_loops import AMEND, BOOKS, BUY, CANCEL, IOC, LEVELS, NEW, SELL
 
-class Ours:
-    """``place`` returns the order, and the price and the quantity of each trade."""
-
-    def __init__(self):
-        from matchengine import OrderBook
-
-        self.book = OrderBook()
-        self.cancel = self.book.cancel
-
-    def place(self, side, quantity, price):
-        order = self.book.limit(side, quantity, price)
-        return order, [(each.price, each.quantity) for each in order.trades]
-
-
-class Light:
-    def __init__(self):
-        from lightmatchingengine.lightmatchingengine import LightMatchingEngine
-
-        self.book = LightMatchingEngine()
-
-    def place(self, side, quantity, price):
-        order, trades = self.book.add_order("A", price, quantity, side)
-        # It lists the fills of both sides.
-        return order, [(each.trade_price, each.trade_qty) for each in trades if each.trade_side != side]
-
-    def cancel(self, order):
-        self.book.cancel_order(order.order_id, "A")
-
-
-class PyOrderBook:
-    def __init__(self):
-        from pyorderbook import Book, ask, bid
-
-        self.book = Book()
-        self.cancel = self.book.cancel
-        self._kinds = {1: bid, 2: ask}
-
-    def place(self, side, quantity, price):
-        order = self._kinds[side]("A", price, quantity)
-        return order, [(each.fill_price, each.fill_quantity) for each in self.book.match(order).trades]
+_MIDDLE_TICKS = 10_000
+#: In the mix, cancels and amendments choose among about so many orders.
+_RECENT_ORDERS = 20
 
 
 def crossing_orders(count):
+    """Nine quantities and about 200 prices."""
     chance = random.Random(1)
-    return [(chance.choice((1, 2)), chance.randint(1, 9), round(chance.gauss(100, 0.3), 2)) for _ in range(count)]
+    for _ in range(count):
+        yield chance.choice((BUY, SELL)), chance.randint(1, 9), round(chance.gauss(_MIDDLE_TICKS, 30))
+
+
+def varied_orders(count):
+    """As in a market for a coin, the price drifts over many ticks, and a quantity hardly ever comes again."""
+    chance = random.Random(1)
+    for number in range(count):
+        middle = 6_000_000 + 2 * number
+        yield chance.choice((BUY, SELL)), chance.randint(1, 1_000_000), round(chance.gauss(middle, 2_000))
 
 
 def resting_orders(count, levels):
     chance = random.Random(2)
     for _ in range(count):
-        side = chance.choice((1, 2))
-        distance = chance.randint(1, levels)
-        yield side, chance.randint(1, 9), (10_000 + (distance if side == 2 else -distance)) / 100
+        side = chance.choice((BUY, SELL))
+        yield side, chance.randint(1, 9), _behind(_MIDDLE_TICKS, side, chance.randint(1, levels))
 
 
-def seconds_of(work, *arguments):
-    began_s = time.process_time()
+def mixed_messages(count):
+    """Each is a kind, an id and an order.  About half are new, and the others cancel or amend a recent one.
+
+    An order that an opposite price has reached is left alone.  nanobook 0.19.2 can hang after a cancel from a queue
+    that has traded.
+    """
+    chance = random.Random(4)
+    middle = _MIDDLE_TICKS
+    recent = {}
+
+    def send(kind, name, side):
+        distance = int(chance.expovariate(0.1)) + chance.randint(-1, 1)
+        ticks = _behind(middle, side, distance)
+        recent.pop(name, None)
+        if kind != CANCEL:
+            for other, (other_side, other_ticks) in [*recent.items()]:
+                is_reached = ticks >= other_ticks if side == BUY else ticks <= other_ticks
+                if other_side != side and is_reached:
+                    del recent[other]
+        if kind in (NEW, AMEND):
+            recent[name] = side, ticks
+        return kind, name, (side, chance.randint(1, 10_000), ticks)
+
+    for name in range(1, count // 2 + 1):
+        middle += chance.choice((-1, 0, 1))
+        yield send(IOC if chance.random() < 0.15 else NEW, name, chance.choice((BUY, SELL)))
+        if len(recent) > _RECENT_ORDERS:
+            target = chance.choice([*recent])
+            side, _ = recent[target]
+            yield send(CANCEL if chance.random() < 0.8 else AMEND, target, side)
+
+
+def _behind(middle, side, distance):
+    return middle - distance if side == BUY else middle + distance
+
+
+def converted(kind, orders):
+    return [kind.convert(*order) for order in orders]
+
+
+def timed(calls, work, *arguments):
+    """The microseconds for each of the calls that the work makes, and its result."""
+    gc.collect()
+    # Not the whole process, in which the threads of NumPy's BLAS still spin after their start.
+    began_s = time.thread_time()
     result = work(*arguments)
-    return time.process_time() - began_s, result
-
-
-def volume_of(book, orders):
-    volume = 0
-    for order in orders:
-        _, trades = book.place(*order)
-        for _price, quantity in trades:
-            volume += quantity
-    return int(volume)
+    return (time.thread_time() - began_s) / calls * 1e6, result
 
 
 def resident_bytes():
     return psutil.Process().memory_info().rss
 
 
-def single_orders(kind, size):
-    orders = crossing_orders(size // 20)
-    import_s, book = seconds_of(kind)
-    orders_s, volume = seconds_of(volume_of, book, orders)
-    figures = {"volume": volume, "an order, µs": orders_s / len(orders) * 1e6}
-    if kind is Ours:
-        figures["an order in columns, µs"] = columns_s(orders, volume) / len(orders) * 1e6
+def calls(kind, size):
+    plain = converted(kind, crossing_orders(size // 20))
+    yield "an order, µs", timed(len(plain), kind().trade, plain)
+    varied = converted(kind, varied_orders(size // 50))
+    yield "an order with varied values, µs", timed(len(varied), kind().trade, varied)
+    messages = [(action, name, *kind.convert(*order)) for action, name, order in mixed_messages(size // 10)]
+    yield "a message of the mix, µs", timed(len(messages), kind().mix, messages)
+    yield from _with_resting_orders(kind, size)
+    if hasattr(kind, "replay"):
+        table = kind().as_table(varied)
+        yield "a row of a replay, µs", timed(len(varied), kind().replay, table)
+        yield f"a row of a replay with {LEVELS} levels, µs", timed(len(varied), kind().replay_with_levels, table)
+    yield "the import and the first book, ms", (_first_book_ms(kind), None)
+
+
+def _with_resting_orders(kind, size):
     book = kind()
-    resting = [book.place(*each)[0] for each in resting_orders(size // 100, 100)]
-    random.Random(3).shuffle(resting)
-    copy_s, _ = seconds_of(copy.deepcopy, book.book)
-    cancels_s, _ = seconds_of(list, map(book.cancel, resting))
-    return figures | {
-        "a cancel, µs": cancels_s / len(resting) * 1e6,
-        f"a copy of {len(resting):,} orders, ms": copy_s * 1e3,
-        "the import and the first book, ms": import_s * 1e3,
-    }
+    orders = book.rest(converted(kind, resting_orders(size // 100, 100)))
+    twin = kind()
+    copy_us, twin.book = timed(1, book.copy)
+    random.Random(3).shuffle(orders)
+    # The last orders stay, so that the depth shows whether the others are gone.
+    cancelled = orders[:-LEVELS]
+    cancel_us, _ = timed(len(cancelled), book.cancel, cancelled)
+    yield "a cancel, µs", (cancel_us, book.depth(1))
+    yield "the best bid and ask, µs", timed(size // 20, twin.best, size // 20)
+    yield f"{LEVELS} levels of each side, µs", timed(size // 500, twin.depth, size // 500)
+    yield f"a copy of {len(orders):,} orders, ms", (copy_us / 1e3, twin.depth(1))
 
 
-def columns_s(orders, volume):
-    import numpy as np
-
-    columns = [np.array(each) for each in zip(*orders, strict=True)]
-    Ours().book.replay([])  # its import is no cost of an order
-    # Not the whole process, in which the threads of NumPy's BLAS still spin after their start.
-    began_s = time.thread_time()
-    traded = Ours().book.replay(*columns).trades["quantity"].sum()
-    if traded != volume:
-        raise RuntimeError(f"the columns have traded {traded}, and not {volume}")
-    return time.thread_time() - began_s
+def _first_book_ms(kind):
+    """In a process that has not imported the modules of this one."""
+    program = f"import time; began_s = time.thread_time(); {kind.first_book}; print(time.thread_time() - began_s)"
+    return float(subprocess.check_output([sys.executable, "-c", program])) * 1e3
 
 
 def large_book(kind, size):
+    resting = converted(kind, resting_orders(size // 4, 1000))
     book = kind()
     before = resident_bytes()
-    volume_of(book, resting_orders(size, 1000))
+    book.trade(resting)
     grown = resident_bytes() - before
-    orders = crossing_orders(size // 50)
-    orders_s, _ = seconds_of(volume_of, book, orders)
-    return {"an order in the large book, µs": orders_s / len(orders) * 1e6, "the large book, MB": grown / 1e6}
+    orders = converted(kind, crossing_orders(size // 50))
+    yield f"an order in a book of {len(resting):,}, µs", timed(len(orders), book.trade, orders)
+    yield f"a book of {len(resting):,} orders, MB", (grown / 1e6, book.depth(1))
 
 
 def small_books(kind, size):
-    kind()
+    resting = converted(kind, resting_orders(100, 10))
+    kind().trade(resting)
     before = resident_bytes()
     books = [kind() for _ in range(size // 1000)]
     for book in books:
-        volume_of(book, resting_orders(100, 10))
-    return {f"{len(books):,} small books, MB": (resident_bytes() - before) / 1e6}
+        book.trade(resting)
+    grown = resident_bytes() - before
+    yield f"{len(books):,} books of {len(resting)} orders, MB", (grown / 1e6, books[-1].depth(1))
 
 
 if __name__ == "__main__":
-    package, measure, size = sys.argv[1:]
-    kinds = {"matchengine": Ours, "lightmatchingengine": Light, "pyorderbook": PyOrderBook}
-    measures = {"orders": single_orders, "large": large_book, "small": small_books}
-    print(json.dumps(measures[measure](kinds[package], int(size))))
+    name, measure, size = sys.argv[1:]
+    measures = {"calls": calls, "large": large_book, "small": small_books}
+    print(json.dumps(dict(measures[measure](BOOKS[name], int(size)))))

@@ -2,28 +2,36 @@
 
 from __future__ import annotations
 
+import sys
+from importlib.util import find_spec
+
 from benchmarks import flow
 from benchmarks.cluster import Plan, Rows
 from benchmarks.engines import fed
-from benchmarks.releases import THIS
+from benchmarks.order_book_loops import BOOKS, OURS, WITH_FLOATS
 
-_PASS = str(flow.ROOT / "benchmarks" / "order_book_pass.py")
-_OURS = "matchengine"
-_PEERS = ("lightmatchingengine", "pyorderbook")
-#: The peers have no columns, so that row is compared with their single orders.
-_ONE_BY_ONE = "an order, µs"
+_PASS = ("env", "--chdir", str(flow.ROOT), sys.executable, "-m", "benchmarks.order_book_pass")
+_OUR_BOOKS = (OURS, WITH_FLOATS)
+_PEERS = [name for name in BOOKS if name not in _OUR_BOOKS]
+RATIO = "ratio to the better peer"
 
 
 async def beside_peers(plan: Plan) -> Rows:
     """A row for each measure, with our ratio to the better peer of the same round."""
-    figures = {name: {} for name in (_OURS, *_PEERS)}
-    for measure in ("orders", "large", "small"):
-        for name in plan.in_turn(tuple(figures)):
-            figures[name] |= await fed(THIS.python(_PASS, name, measure, str(plan.resting_orders)), [])
-    volumes = {name: each.pop("volume") for name, each in figures.items()}
-    if len(set(volumes.values())) > 1:
-        raise RuntimeError(f"the books have traded different volumes: {volumes}")
-    for row, ours in figures[_OURS].items():
-        best = min(figures[name].get(row, figures[name][_ONE_BY_ONE]) for name in _PEERS)
-        measured = {name: each[row] for name, each in figures.items() if row in each}
-        yield row, measured | ({"ratio to the better peer": ours / best} if best else {})
+    peers = [name for name in _PEERS if find_spec(name)]
+    for name in _PEERS:
+        if name not in peers:
+            yield name, "needs its package, which make bench installs where it has a wheel"
+    results = {name: {} for name in (*_OUR_BOOKS, *peers)}
+    for measure in ("calls", "large", "small"):
+        for name in plan.in_turn(tuple(results)):
+            results[name] |= await fed([*_PASS, name, measure, str(plan.resting_orders)], [])
+    for row in results[OURS]:
+        measured = {name: rows[row] for name, rows in results.items() if row in rows}
+        figures = {name: figure for name, (figure, _) in measured.items()}
+        works = {name: work for name, (_, work) in measured.items()}
+        if any(work != works[OURS] for work in works.values()):
+            raise RuntimeError(f"{row}: the books have done different work: {works}")
+        if best := min((figures[name] for name in peers if name in figures), default=0):
+            figures[RATIO] = figures[OURS] / best
+        yield row, figures

@@ -26,13 +26,13 @@ class PeerRatio:
     is_time: bool = False
 
 
-def _order_book(call: str, peer: str) -> PeerRatio:
+def _order_book(call: str) -> PeerRatio:
     return PeerRatio(
         load=f"`OrderBook`, {call}",
-        peer=peer,
+        peer="nanobook (Rust)",
         part="order_book",
         ours=Cell(f"{call}, µs", "matchengine"),
-        theirs=Cell(f"{call}, µs", peer),
+        theirs=Cell(f"{call}, µs", "nanobook"),
         is_time=True,
     )
 
@@ -67,10 +67,12 @@ def _service(workers: str) -> PeerRatio:
     )
 
 
-#: Of several Python order books, or several settings of a peer, each row names the fastest for its load.
+#: Of the measured order books, or several settings of a peer, each row names the fastest for its load.
 PEER_RATIOS = (
-    _order_book("an order", "lightmatchingengine"),
-    _order_book("a cancel", "pyorderbook"),
+    _order_book("an order"),
+    _order_book("an order with varied values"),
+    _order_book("a cancel"),
+    _order_book("a row of a replay"),
     PeerRatio(
         load="the engine alone, in batches",
         peer="exchange-core (Java), in one thread",

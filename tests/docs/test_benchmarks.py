@@ -18,6 +18,7 @@ from benchmarks import (
     futures_flow,
     history,
     loops,
+    order_books,
     pages,
     releases,
     word_tracker,
@@ -163,6 +164,30 @@ async def test_the_distance_has_a_column_for_each_program_and_names_one_that_is_
         ("an order at matchengine", {"native backend": 1.2}),
         ("an order at hashicorp", {"HashiCorp backend": 1.2}),
     ]
+
+
+async def order_book_rows(monkeypatch, *, installed, volume_of_nanobook=7):
+    async def fed(command, _batches):
+        *_, book, _measure, _size = command
+        results = {"nanobook": [2, volume_of_nanobook], "lightmatchingengine": [8, 7]}
+        return {"an order, µs": results.get(book, [4, 7])}
+
+    monkeypatch.setattr(order_books, "fed", fed)
+    monkeypatch.setattr(order_books, "find_spec", lambda name: name in installed)
+    return {row: result async for row, result in order_books.beside_peers(cluster.Plan(flow.generated_flow(0)))}
+
+
+async def test_the_order_book_is_compared_with_the_better_peer_and_names_a_missing_one(monkeypatch):
+    rows = await order_book_rows(monkeypatch, installed=["nanobook", "lightmatchingengine"])
+    assert rows["an order, µs"][order_books.RATIO] == 2
+    rows = await order_book_rows(monkeypatch, installed=["lightmatchingengine"])
+    assert rows["an order, µs"][order_books.RATIO] == 0.5
+    assert rows["nanobook"].startswith("needs")
+
+
+async def test_order_books_that_do_different_work_are_not_compared(monkeypatch):
+    with pytest.raises(RuntimeError, match="an order, µs: the books have done different work"):
+        await order_book_rows(monkeypatch, installed=["nanobook"], volume_of_nanobook=6)
 
 
 def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
@@ -443,13 +468,14 @@ def test_the_readme_has_the_ratios_of_the_figures_on_the_pages(changed, tmp_path
 
 
 def test_a_ratio_to_a_peer_is_below_1_where_we_are_slower(changed, tmp_path):
-    times = [{"matchengine": 4, "lightmatchingengine": 8, "pyorderbook": 1}]
+    times = {ratio.ours.row: [{"matchengine": 4, "nanobook": 8}] for ratio in PEER_RATIOS if ratio.is_time}
+    times["a cancel, µs"] = [{"matchengine": 4, "nanobook": 1}]
     rates = [{"orders/s": ours, "etcd, puts/s": 2000} for ours in (900, 1500, 4000)]
-    order_book = pages.table({"an order, µs": times, "a cancel, µs": times})
+    order_book = pages.table(times)
     pages.rewrite(tmp_path, {"order_book": order_book, "etcd": pages.table({"1 client": rates, "64 clients": rates})})
     ratios = changed()["peers"]
-    assert "an order | lightmatchingengine | 2.0 |" in ratios
-    assert "a cancel | pyorderbook | 0.25 |" in ratios
+    assert "an order | nanobook (Rust) | 2.0 |" in ratios
+    assert "a cancel | nanobook (Rust) | 0.25 |" in ratios
     assert "1 client | etcd's puts | 0.75 |" in ratios
 
 
