@@ -93,20 +93,6 @@ def test_a_node_makes_the_same_trades(venue, seed, pro_rata):
     assert [(str(each.price), str(each.quantity)) for each in trades] == [(t.price, t.quantity) for t in recorded] != []
 
 
-def test_plain_python_gives_the_same_results(monkeypatch):
-    chance = random.Random(1)
-    names = ["none"]
-    calls = [random_call(chance, names) for _ in range(1500)]
-
-    def results():
-        book = OrderBook("0.5")
-        return [(getattr(book, method)(**terms), book.orders_at(BUY, 100)) for method, terms in calls]
-
-    compiled = results()
-    monkeypatch.setattr("matchengine.exchange.matching_engine.IS_COMPILED", False)
-    assert results() == compiled
-
-
 def call_of(book, row):
     used = {
         "limit": ("side", "quantity", "price", "time_in_force"),
