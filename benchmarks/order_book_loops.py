@@ -88,7 +88,6 @@ class Ours:
     def as_table(self, orders):
         import numpy as np
 
-        Ours().book.replay([])  # its imports are no cost of an order
         return [np.array(column) for column in zip(*orders, strict=True)]
 
     def replay(self, table):

@@ -104,6 +104,7 @@ def calls(kind, size):
     yield "a message of the mix, µs", timed(len(messages), kind().mix, messages)
     yield from _with_resting_orders(kind, size)
     if hasattr(kind, "replay"):
+        kind().replay_with_levels(kind().as_table(varied[:100]))  # what the first replay loads is no cost of a row
         table = kind().as_table(varied)
         yield "a row of a replay, µs", timed(len(varied), kind().replay, table)
         yield f"a row of a replay with {LEVELS} levels, µs", timed(len(varied), kind().replay_with_levels, table)
@@ -114,6 +115,7 @@ def _with_resting_orders(kind, size):
     book = kind()
     orders = book.rest(converted(kind, resting_orders(size // 100, 100)))
     twin = kind()
+    twin.copy()  # what the first copy loads is no cost of a copy
     copy_us, twin.book = timed(1, book.copy)
     random.Random(3).shuffle(orders)
     # The last orders stay, so that the depth shows whether the others are gone.

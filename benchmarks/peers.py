@@ -26,9 +26,9 @@ class PeerRatio:
     is_time: bool = False
 
 
-def _order_book(call: str) -> PeerRatio:
+def _order_book(call: str, *, detail: str = "") -> PeerRatio:
     return PeerRatio(
-        load=f"`OrderBook`, {call}",
+        load=f"`OrderBook`, {call}{detail}",
         peer="nanobook (Rust)",
         part="order_book",
         ours=Cell(f"{call}, µs", "matchengine"),
@@ -72,6 +72,7 @@ PEER_RATIOS = (
     _order_book("an order"),
     _order_book("an order with varied values"),
     _order_book("a cancel"),
+    _order_book("a message of the mix", detail=" of orders, cancels and amendments"),
     _order_book("a row of a replay"),
     PeerRatio(
         load="the engine alone, in batches",
