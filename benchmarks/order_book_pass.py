@@ -18,6 +18,7 @@ from benchmarks.order_book_loops import AMEND, BOOKS, BUY, CANCEL, IOC, LEVELS, 
 _MIDDLE_TICKS = 10_000
 #: In the mix, cancels and amendments choose among about so many orders.
 _RECENT_ORDERS = 20
+_PASSES = 3
 
 
 def crossing_orders(count):
@@ -96,6 +97,13 @@ def resident_bytes():
 
 
 def calls(kind, size):
+    """The best of a few passes, because each is so short that one slow moment of the computer can double it."""
+    passes = [dict(_pass_of_calls(kind, size)) for _ in range(_PASSES)]
+    for row in passes[0]:
+        yield row, min(rows[row] for rows in passes)
+
+
+def _pass_of_calls(kind, size):
     plain = converted(kind, crossing_orders(size // 20))
     yield "an order, µs", timed(len(plain), kind().trade, plain)
     varied = converted(kind, varied_orders(size // 50))
@@ -104,7 +112,6 @@ def calls(kind, size):
     yield "a message of the mix, µs", timed(len(messages), kind().mix, messages)
     yield from _with_resting_orders(kind, size)
     if hasattr(kind, "replay"):
-        kind().replay_with_levels(kind().as_table(varied[:100]))  # what the first replay loads is no cost of a row
         table = kind().as_table(varied)
         yield "a row of a replay, µs", timed(len(varied), kind().replay, table)
         yield f"a row of a replay with {LEVELS} levels, µs", timed(len(varied), kind().replay_with_levels, table)
@@ -115,7 +122,6 @@ def _with_resting_orders(kind, size):
     book = kind()
     orders = book.rest(converted(kind, resting_orders(size // 100, 100)))
     twin = kind()
-    twin.copy()  # what the first copy loads is no cost of a copy
     copy_us, twin.book = timed(1, book.copy)
     random.Random(3).shuffle(orders)
     # The last orders stay, so that the depth shows whether the others are gone.
