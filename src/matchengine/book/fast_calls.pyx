@@ -5,6 +5,7 @@ Rules of this file.  No argument is refused here.  A call whose arguments are no
 changed anything, to the same method of ``PlainCalls``, which has the checks and the errors.
 """
 
+cimport cython
 from cpython.bytes cimport PyBytes_AsString
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
@@ -251,11 +252,17 @@ cdef class CompiledCalls:
         cdef Quote quote = self._quote()
         return self.midpoints.of_sum(<uint128_t> quote.bid + quote.ask) if quote.bid and quote.ask else None
 
-    cdef object _best(self, uint8_t side):
+    @cython.final
+    cdef inline object _best(self, uint8_t side):
         cdef State* state = &self.kernel.state
-        self.lock.acquire()
-        cdef int64_t ticks = best_price(state, instrument_at(state, INSTRUMENT), side)
-        self.lock.release()
+        cdef Quote quote
+        cdef int64_t ticks
+        if self.lock.is_held:
+            quote = self._quote()
+            ticks = quote.bid if side == BUY else quote.ask
+        else:
+            # No other thread can run during this read, so a free lock need not be taken.
+            ticks = best_price(state, instrument_at(state, INSTRUMENT), side)
         return self.reader.prices.of(ticks) if ticks else None
 
     cdef Quote _quote(self) except *:
