@@ -8,6 +8,7 @@ from random import Random
 
 from compared_histories import on_kernel
 from damaged_snapshots import damaged_snapshot, outcome, sound_snapshot
+from deep_books import deep_engine, good_and_bad_commands
 from exchange_tools import batch
 from large_history import large_history
 from told_events import play
@@ -47,11 +48,12 @@ def fixed_digest():
 
 
 def digest_of(seed):
-    """The digest of what the kernel tells in a history, after damaged snapshots, and about random bytes."""
+    """The digest of what the kernel tells in a history and in deep books, and about damaged or random bytes."""
     return _digest(
         [told for *_, told in on_kernel(seed)],
         [outcome(MatchingEngine, damaged_snapshot(number)) for number in range(20 * seed, 20 * seed + 20)],
         list(_random_records(seed)),
+        deep_engine().execute(batch(*good_and_bad_commands(seed)), 0),
     )
 
 
