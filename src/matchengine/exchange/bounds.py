@@ -13,12 +13,14 @@ HIGHEST_LIMITS: Final[dict[int, int]] = {
     Limit.BLOCKED: 1,
     Limit.GROUP: 2**32 - 1,
 }
-#: The units of the other limits, which hold for one instrument.
+#: The units of the limits that hold for one instrument.
 LIMIT_UNITS: Final = {
     Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
     Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
     Limit.MAX_POSITION: Unit.LOTS,
 }
+#: An account's own fee rates in one instrument, and the rules that they replace.
+OWN_RATES: Final[dict[int, Rule]] = {Limit.MAKER_FEE: Rule.MAKER_FEE, Limit.TAKER_FEE: Rule.TAKER_FEE}
 
 
 class RuleValues(NamedTuple):

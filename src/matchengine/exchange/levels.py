@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 #: The highest level that this version can execute.
-NEWEST_LEVEL: Final = 12
+NEWEST_LEVEL: Final = 13
 #: The lowest level that the kernel executes.  The reference book executes all.
 KERNEL_LEVEL: Final = 6
 
@@ -151,3 +151,8 @@ PROFIT_TOTALS: Final = 12
 MEDIAN_PRICES: Final = 12
 #: An exchange can have more than 4,096 instruments, and more than 4,096 assets.
 MORE_LISTINGS: Final = 12
+
+#: An account can have fee rates of its own in an instrument.
+ACCOUNT_FEES: Final = 13
+#: A buy by amount can have a price limit.
+LIMITED_AMOUNTS: Final = 13

@@ -89,6 +89,9 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     #: As ``quote_fees``, in the base asset.  They are summed only if the first fill came at the level PROFIT_TOTALS.
     base_fees: int = 0
     has_base_fees: bool = False
+    #: The account's own rates as they were set, in millionths; None where the instrument's rate applies.
+    maker_fee: int | None = None
+    taker_fee: int | None = None
 
     @property
     def exact_fees(self) -> int:

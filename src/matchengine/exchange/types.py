@@ -24,6 +24,8 @@ MAX_RANGES = 32
 MAX_AMOUNT_UNITS = 10**38
 #: Fee rates are in millionths.
 WHOLE_RATE = 1_000_000
+#: In the place of an account's own fee rate: the instrument's rate applies.
+NO_OWN_RATE = -(2**31)
 
 
 class Side(IntEnum):
@@ -372,6 +374,9 @@ class Limit(IntEnum):
     MAX_ORDER_AMOUNT = 9
     #: What the account may have bought more than sold, or the other way round, in lots.
     MAX_POSITION = 10
+    #: The account's own fee rates, which replace the instrument's; NO_OWN_RATE unless set.  From level 13 on.
+    MAKER_FEE = 11
+    TAKER_FEE = 12
 
 
 class ExecType(IntEnum):
@@ -570,7 +575,7 @@ class Reason(IntEnum):
     TOO_FAST = 62
     #: Together with the account's open orders, the order could take its position beyond the limit.
     POSITION_OUT_OF_LIMITS = 63
-    #: The account's limit is unknown, or its value is out of range.
+    #: The account's limit is unknown, its value is out of range, or its own fee rate does not fit the instrument.
     INVALID_LIMIT = 64
     #: The account is not granted to this trader, or the gateway's session has an outdated epoch.
     ACCOUNT_NOT_GRANTED = 65
