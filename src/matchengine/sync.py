@@ -295,6 +295,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     delist_instrument = _blocking(exchange.ExchangeClient.delist_instrument)
     set_rules = _blocking(exchange.ExchangeClient.set_rules)
     set_limits = _blocking(exchange.ExchangeClient.set_limits)
+    set_fees = _blocking(exchange.ExchangeClient.set_fees)
     set_many_limits = _blocking(exchange.ExchangeClient.set_many_limits)
     set_calendar = _blocking(exchange.ExchangeClient.set_calendar)
     assign_calendar = _blocking(exchange.ExchangeClient.assign_calendar)

@@ -1067,6 +1067,52 @@ class SetManyLimitsResponse(_message.Message):
     reasons: _containers.ScalarMap[int, str]
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reasons: _Optional[_Mapping[int, str]] = ...) -> None: ...
 
+class SetFeesRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "account", "symbol", "maker_fee", "taker_fee", "clear_maker_fee", "clear_taker_fee")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    MAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    CLEAR_MAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    CLEAR_TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    account: int
+    symbol: str
+    maker_fee: int
+    taker_fee: int
+    clear_maker_fee: bool
+    clear_taker_fee: bool
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., account: _Optional[int] = ..., symbol: _Optional[str] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., clear_maker_fee: _Optional[bool] = ..., clear_taker_fee: _Optional[bool] = ...) -> None: ...
+
+class SetFeesResponse(_message.Message):
+    __slots__ = ("sequence", "status", "reason")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    status: _machine_pb2.SessionStatus
+    reason: str
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class AccountFees(_message.Message):
+    __slots__ = ("symbol", "maker_fee", "taker_fee", "own_maker_fee", "own_taker_fee")
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    MAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    OWN_MAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    OWN_TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
+    symbol: str
+    maker_fee: int
+    taker_fee: int
+    own_maker_fee: int
+    own_taker_fee: int
+    def __init__(self, symbol: _Optional[str] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., own_maker_fee: _Optional[int] = ..., own_taker_fee: _Optional[int] = ...) -> None: ...
+
 class AccountRange(_message.Message):
     __slots__ = ("first", "last")
     FIRST_FIELD_NUMBER: _ClassVar[int]
@@ -1170,18 +1216,20 @@ class Position(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., quantity: _Optional[str] = ..., bought: _Optional[str] = ..., bought_amount: _Optional[str] = ..., sold: _Optional[str] = ..., sold_amount: _Optional[str] = ..., fees: _Optional[str] = ..., limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., delisted: _Optional[bool] = ..., cash: _Optional[str] = ..., bought_avg_px: _Optional[str] = ..., sold_avg_px: _Optional[str] = ..., instrument: _Optional[int] = ..., base_fees: _Optional[str] = ...) -> None: ...
 
 class AccountResponse(_message.Message):
-    __slots__ = ("limits", "positions", "index", "frozen", "overview")
+    __slots__ = ("limits", "positions", "index", "frozen", "overview", "fees")
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     FROZEN_FIELD_NUMBER: _ClassVar[int]
     OVERVIEW_FIELD_NUMBER: _ClassVar[int]
+    FEES_FIELD_NUMBER: _ClassVar[int]
     limits: AccountLimits
     positions: _containers.RepeatedCompositeFieldContainer[Position]
     index: int
     frozen: bool
     overview: AccountOverview
-    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ..., frozen: _Optional[bool] = ..., overview: _Optional[_Union[AccountOverview, _Mapping]] = ...) -> None: ...
+    fees: _containers.RepeatedCompositeFieldContainer[AccountFees]
+    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ..., frozen: _Optional[bool] = ..., overview: _Optional[_Union[AccountOverview, _Mapping]] = ..., fees: _Optional[_Iterable[_Union[AccountFees, _Mapping]]] = ...) -> None: ...
 
 class AccountOverview(_message.Message):
     __slots__ = ("balances", "assets", "instruments", "max_maker_fee", "max_taker_fee", "last_report_time")

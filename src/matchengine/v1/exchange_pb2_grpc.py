@@ -81,6 +81,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.FromString,
                 _registered_method=True)
+        self.SetFees = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/SetFees',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetFeesRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetFeesResponse.FromString,
+                _registered_method=True)
         self.SetGrants = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/SetGrants',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetGrantsRequest.SerializeToString,
@@ -193,6 +198,13 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetFees(self, request, context):
+        """Sets or removes an account's own fee rates in an instrument or contract, from feature level x.13 on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetGrants(self, request, context):
         """Grants accounts to a trader, or revokes them; needs feature level x.2. See docs/guides/security.md.
         """
@@ -297,6 +309,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     servicer.SetManyLimits,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.SerializeToString,
+            ),
+            'SetFees': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetFees,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetFeesRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetFeesResponse.SerializeToString,
             ),
             'SetGrants': grpc.unary_unary_rpc_method_handler(
                     servicer.SetGrants,
@@ -584,6 +601,33 @@ class OrderEntry:
             '/matchengine.v1.OrderEntry/SetManyLimits',
             matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.SetManyLimitsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetFees(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/SetFees',
+            matchengine_dot_v1_dot_exchange__pb2.SetFeesRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.SetFeesResponse.FromString,
             options,
             channel_credentials,
             insecure,

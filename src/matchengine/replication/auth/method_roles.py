@@ -66,7 +66,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _FUNDER: "Fund FundWithOptions Bust",
         _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
-        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument",
+        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument SetFees",
     },
     "matchengine.v1.TradingTime": {
         _VIEWER: "Calendars ExchangeTime",

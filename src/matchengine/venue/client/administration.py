@@ -27,7 +27,15 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import fundings
-from matchengine.venue.client.arguments import LimitArguments, LimitsChange, RuleArguments, decimal_text, whole_number
+from matchengine.venue.client.account_fees import fees_request
+from matchengine.venue.client.arguments import (
+    FeeArguments,
+    LimitArguments,
+    LimitsChange,
+    RuleArguments,
+    decimal_text,
+    whole_number,
+)
 from matchengine.venue.client.order_wire import Batch, MethodCall
 
 #: In one request.
@@ -161,6 +169,15 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
                 first, reason = min(response.reasons.items())
                 account = request.changes[first].account
                 raise RefusedError(f"limits of account {account}: {reason}; {made} changes were made")
+
+    async def set_fees(self, account: int, symbol: str, **rates: Unpack[FeeArguments]) -> None:
+        """Give an account its own fee rates in an instrument or contract, which also apply to its resting orders.
+
+        0 is a rate, None returns to the instrument's rate, and a rate that you leave out stays as it is.
+        ``account_status`` shows the rates.  Safe to repeat; raises RefusedError for an invalid value.
+        """
+        request = fees_request(account, symbol, rates)
+        await self._set("SetFees", request, f"fees of account {account}")
 
     async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
         """Grant a trader more accounts, given as (first, last) ranges; raises RefusedError for an invalid value."""

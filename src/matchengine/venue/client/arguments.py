@@ -182,6 +182,15 @@ class LimitsChange(LimitArguments, total=False):
     symbol: str
 
 
+class FeeArguments(TypedDict, total=False):
+    """An account's own fee rates, in millionths of the notional.  None returns to the instrument's rate."""
+
+    #: The rate for fills of resting orders; below 0 for a rebate.
+    maker_fee: int | None
+    #: The rate for fills of incoming orders.
+    taker_fee: int | None
+
+
 class PageArguments(TypedDict, total=False):
     """Which rows of the journal a page has.  They are always in order, the oldest first."""
 

@@ -280,7 +280,7 @@ class ExchangeReader:
     async def account_status(
         self, *, with_overview: bool = False, omit_assets: bool = False, omit_settled: bool = False
     ) -> pb.AccountResponse:
-        """Return the account's limits and positions.
+        """Return the account's limits, positions and own fee rates.
 
         ``with_overview`` adds its balances, the assets and the highest fees, unless the node is 0.6.0 or older.
         To save time, ``omit_assets`` lets the node leave out those assets, and ``omit_settled`` the positions in

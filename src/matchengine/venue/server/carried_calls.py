@@ -58,7 +58,7 @@ _CARRIED: Final = (
     _DEFINITIONS
     | _AFTER_ALL
     | _methods(
-        OrderEntry="Fund FundWithOptions SetFrozen SetLimits SetManyLimits SetGrants ChangeGatewaySessions",
+        OrderEntry="Fund FundWithOptions SetFrozen SetLimits SetManyLimits SetFees SetGrants ChangeGatewaySessions",
         Futures="SetRates SetExempt",
     )
 )
