@@ -29,20 +29,27 @@ class BookTerms(TypedDict, total=False):
     time_in_force: SupportsIndex | TimeInForceWord | None
     #: The book's time at which the order ends.
     expire_time: SupportsIndex | datetime | None
+    #: Reject the order if it would trade at once.
     post_only: bool
     #: "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
     self_trade: SupportsIndex | str | None
+    #: The order waits until a trade has reached this price.
     stop_price: Number | None
+    #: Whether the order waits until the price has moved in its favour to ``stop_price``.
     take_profit: bool
     #: The distance of a trailing stop, such as 0.25 or "1.5%".
     trail: Number | None
+    #: The price that a trade must reach before a ``trail`` starts to follow.
     activation_price: Number | None
     #: What an iceberg shows.
     display_quantity: Number | None
+    #: Cancel the order unless this quantity trades at once.
     min_quantity: Number | None
     #: "primary", "market" or "midpoint".
     peg: SupportsIndex | str | None
+    #: An offset that is added to the pegged price.
     peg_offset: Number | None
+    #: Whether the pegged order is repriced as the book changes.
     floating: bool
     #: The other OCO leg: an open order of the same account, or its ``cl_ord_id``.
     partner: Order[Any] | SupportsIndex | str | None
@@ -55,30 +62,51 @@ class BookRules(TypedDict, total=False):
 
     #: "continuous", "pre-open", "opening-auction", "closing-auction", "volatility-auction", "closed" or "halted".
     phase: SupportsIndex | str
+    #: Allocate an incoming order among the orders at a price in proportion to their displayed quantity.
     pro_rata: bool
+    #: The minimum quantity of a pro-rata allocation.
     min_share: Number
+    #: With ``pro_rata``, first fill the order that established the best price.
     top_order: bool
+    #: Move a post-only order that would trade to the nearest price at which it can rest, instead of rejecting it.
     reprice_post_only: bool
+    #: A random seed above 0, which makes icebergs show a varying quantity each time they refresh.
     refresh_seed: SupportsIndex
+    #: The lowest limit price that is accepted.
     low_price: Number
+    #: The highest limit price that is accepted.
     high_price: Number
+    #: The maximum number of significant digits in a price, counted in ticks.
     price_digits: SupportsIndex
+    #: The minimum quantity of an order.
     min_quantity: Number
+    #: The maximum quantity of an order.
     max_quantity: Number
+    #: The minimum notional of an order, except a market order.
     min_amount: Number
+    #: The maximum notional of an order.
     max_amount: Number
+    #: How far past the best price a market order may trade, as a price difference.
     collar: Number
+    #: A trade further than this from the last price starts a volatility auction.
     band: Number
+    #: A trade further than this from ``reference_price`` starts a volatility auction.
     static_band: Number
+    #: The centre of the static band.
     reference_price: Number
+    #: Cancel the part of an order that would trade outside a band, instead of starting an auction.
     cancel_beyond_band: bool
     #: The length of a volatility auction, in the book's time.
     auction_time: SupportsIndex
-    #: When each phase begins every day, in nanoseconds since midnight, UTC.
+    #: When the pre-open phase begins every day, in nanoseconds since midnight, UTC.
     pre_open_at: SupportsIndex
+    #: When the opening auction begins every day, in nanoseconds since midnight, UTC.
     opening_auction_at: SupportsIndex
+    #: When continuous trading begins every day, in nanoseconds since midnight, UTC.
     continuous_at: SupportsIndex
+    #: When the closing auction begins every day, in nanoseconds since midnight, UTC.
     closing_auction_at: SupportsIndex
+    #: When trading ends every day, in nanoseconds since midnight, UTC.
     closed_at: SupportsIndex
 
 

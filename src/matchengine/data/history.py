@@ -42,11 +42,17 @@ _EXECUTIONS: Final = {**REPORT_COLUMNS, BUSTED.name: BUSTED}
 class Selection(TypedDict, total=False):
     """Which orders or executions a table has; see :meth:`matchengine.ExchangeReader.past_reports`."""
 
+    #: Only this instrument.
     symbol: str
+    #: Only rows from this time on.
     since: Time | None
+    #: Only rows before this time.
     until: Time | None
+    #: Only the order with this id of the exchange.
     order_id: int
+    #: The newest order that has or had this client id.
     cl_ord_id: int | str
+    #: All accounts instead of the reader's account.  With certificates, this requires the admin role.
     all_accounts: bool
 
 

@@ -39,6 +39,7 @@ _UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 class OrderTerms(TypedDict, total=False):
     """The attributes of an order other than price and quantity, as in ``NewOrder`` of the protocol."""
 
+    #: The order waits until a trade has reached this price.
     stop_price: str
     #: A stop price that follows the last trade at a distance: "0.25" or "1.5%".
     trail: str
@@ -48,11 +49,15 @@ class OrderTerms(TypedDict, total=False):
     peg_offset: str
     #: Whether the pegged order is repriced as the book changes.
     floating: bool
+    #: The quantity that an iceberg shows at a time.
     display_quantity: str
+    #: Cancel the order unless this quantity trades at once.
     min_quantity: str
     #: When the order ends, in nanoseconds since the epoch; its time in force is GTD then, and no other may be given.
     expire_time: int
+    #: Reject the order if it would trade at once.
     post_only: bool
+    #: What happens if the order would trade with another order of its account.
     self_trade: pb.SelfTrade
     #: The ``cl_ord_id`` of an open order: one of the two cancels the other.
     partner: int | str
@@ -62,11 +67,15 @@ class OrderTerms(TypedDict, total=False):
     activation_price: str
     #: For a market order, the maximum notional to trade, instead of a quantity.
     amount: str
-    #: The others are for contracts, as in ``FuturesTerms`` of the protocol.
+    #: In a contract: the position that the order belongs to, in hedge mode.
     position_side: pb.PositionSide
+    #: In a contract: the order may only reduce the position.
     reduce_only: bool
+    #: In a contract: a conditional market order without a quantity, which closes the position when it triggers.
     close_position: bool
+    #: In a contract: a conditional order follows the mark price instead of the last price.
     by_mark: bool
+    #: In a contract: a conditional order expires when the position that it would reduce is closed.
     ends_with_position: bool
 
 
@@ -145,40 +154,56 @@ class WrittenRules(TypedDict, total=False):
 class RuleArguments(WrittenRules, total=False):
     """Rules of an instrument, as in ``InstrumentRules`` of the protocol."""
 
+    #: The trading phase to switch to.
     phase: pb.Phase
-    #: In nanoseconds, like the times of day.
+    #: The length of a volatility auction, in nanoseconds.
     auction_time: int
-    #: In millionths of the notional.  A negative fee is a rebate, which requires that fees are paid in the quote asset;
-    #: the instrument's status shows it as ``maker_rebate``.
+    #: The fee for the resting order of a trade, in millionths of the notional.  A negative fee is a rebate, which
+    #: requires that fees are paid in the quote asset; the instrument's status shows it as ``maker_rebate``.
     maker_fee: int
+    #: The fee for the incoming order of a trade, in millionths of the notional.
     taker_fee: int
     #: The maximum number of significant digits in a price, counted in ticks.
     price_digits: int
+    #: A random seed above 0, which makes icebergs show a varying quantity each time they refresh.
     refresh_seed: int
+    #: When continuous trading begins every day, in nanoseconds since midnight, UTC.
     continuous_at: int
+    #: When the pre-open phase begins every day, in nanoseconds since midnight, UTC.
     pre_open_at: int
+    #: When the opening auction begins every day, in nanoseconds since midnight, UTC.
     opening_auction_at: int
+    #: When the closing auction begins every day, in nanoseconds since midnight, UTC.
     closing_auction_at: int
+    #: When trading ends every day, in nanoseconds since midnight, UTC.
     closed_at: int
 
 
 class LimitArguments(TypedDict, total=False):
     """Limits of an account, as in ``AccountLimits`` of the protocol."""
 
+    #: The account can only cancel and reduce.  Setting this cancels its orders.
     blocked: bool
+    #: Self-trade prevention treats the accounts of one group as one account.
     group: int
+    #: The maximum number of open orders.
     max_orders: int
+    #: The maximum number of new orders and amendments in one second of the exchange's time.
     max_rate: int
-    #: This limit and the following ones apply to one instrument.
+    #: In one instrument: the maximum quantity of an order.
     max_order_quantity: str
+    #: In one instrument: the maximum notional of an order.
     max_order_amount: str
+    #: In one instrument: the maximum position, long or short.  The instrument needs the rule ``positions``.
     max_position: str
 
 
 class LimitsChange(LimitArguments, total=False):
     """Limits together with their account, and with a symbol if they apply to one instrument."""
 
+    #: The account whose limits change.
     account: Required[int]
+    #: The instrument, for the limits that apply to one.
     symbol: str
 
 
@@ -194,8 +219,9 @@ class FeeArguments(TypedDict, total=False):
 class PageArguments(TypedDict, total=False):
     """Which rows of the journal a page has.  They are always in order, the oldest first."""
 
-    #: From this time on, and before ``until``.
+    #: Only rows from this time on.
     since: Time | None
+    #: Only rows before this time.
     until: Time | None
     #: The maximum number of rows, up to 10,000; by default 1,000.
     limit: int
@@ -210,14 +236,17 @@ class PageArguments(TypedDict, total=False):
 class ReportArguments(PageArguments, total=False):
     """Which reports or orders are asked for; all that is given has to match."""
 
+    #: Only this instrument.
     symbol: str
+    #: Only the order with this id of the exchange.
     order_id: int
     #: The newest order that has or had this client id.
     cl_ord_id: int | str
-    #: From this id on.
+    #: Only orders from this id on.
     first_order_id: int
+    #: Only fills from this trade id on.
     first_trade_id: int
-    #: Only orders with a lower id.  Nodes up to 0.8.0 ignore this.
+    #: Only orders with a lower id, for paging backwards.  Nodes up to 0.8.0 ignore this.
     before_order_id: int
     #: Only fills.
     executions: bool
