@@ -41,8 +41,10 @@ EXACT_MACHINES: Final = 6
 MAJORITY_STATE: Final = 7
 #: Every member reads the repairs in a snapshot of a ``Machine``.
 SNAPSHOT_REPAIRS: Final = 7
+#: Idempotency keys have 256 MiB, of which every client has a share.
+KEY_SHARES: Final = 8
 #: The highest library level that this version can execute.
-NEWEST_LIBRARY_LEVEL: Final = 7
+NEWEST_LIBRARY_LEVEL: Final = 8
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MAX_DIGITS: Final = 5
