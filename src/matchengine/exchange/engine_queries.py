@@ -9,6 +9,7 @@ from typing import Final
 from matchengine.exchange import layout
 from matchengine.exchange.books import Books, OpenOrders
 from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.fee_rates import FeeRates, charged_rate
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.futures.house import ClearingHouse
 from matchengine.exchange.futures.state import State
@@ -274,6 +275,15 @@ class EngineQueries:
         """All of the account's positions, those in delisted instruments too, in the order of the instruments."""
         numbers = self._books.position_instruments(account) if 0 <= account < _ACCOUNTS else []
         return {number: position for number in sorted(numbers) if (position := self._books.position(account, number))}
+
+    def fee_rates(self, account: int, instrument: int) -> FeeRates:
+        """The account's own rates, or else the instrument's; KeyError for an unknown instrument."""
+        assets = self.instrument_assets(instrument)
+        own = self.position(account, instrument)
+        return FeeRates(
+            maker=charged_rate(assets, own.maker_fee if own else None, self.rule(instrument, Rule.MAKER_FEE)),
+            taker=charged_rate(assets, own.taker_fee if own else None, self.rule(instrument, Rule.TAKER_FEE)),
+        )
 
     # --- queries about money; assets are known by their numbers, and amounts are in their smallest units ---
 

@@ -13,7 +13,7 @@ from matchengine.exchange.positions import booked
 from matchengine.exchange.queries import Position
 from matchengine.exchange.reference.orders import NO_REASON, Order
 from matchengine.exchange.reference.queues import Queues
-from matchengine.exchange.types import Limit, Reason
+from matchengine.exchange.types import NO_OWN_RATE, Limit, Reason
 
 NO_POSITION: Final = Position(
     bought=0,
@@ -30,6 +30,8 @@ INSTRUMENT_LIMITS: Final[dict[int, str]] = {
     Limit.MAX_ORDER_QUANTITY: "max_order_quantity",
     Limit.MAX_ORDER_AMOUNT: "max_order_amount",
     Limit.MAX_POSITION: "max_position",
+    Limit.MAKER_FEE: "maker_fee",
+    Limit.TAKER_FEE: "taker_fee",
 }
 
 _SECOND_NS: Final = 10**9
@@ -115,7 +117,7 @@ class Accounts:
         """Set a limit in an instrument, or in all (0)."""
         self.admit(account)
         if instrument:
-            changes = {INSTRUMENT_LIMITS[limit]: value}
+            changes = {INSTRUMENT_LIMITS[limit]: None if value == NO_OWN_RATE else value}
             self.positions[account, instrument] = msgspec.structs.replace(self.position(account, instrument), **changes)
         else:
             self.limits[account, limit] = value

@@ -11,13 +11,13 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange import levels
-from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
+from matchengine.exchange.bounds import HIGHEST_LIMITS, LIMIT_UNITS, OWN_RATES, is_rule_value
 from matchengine.exchange.codec import Attributes, Conditions
+from matchengine.exchange.fee_rates import is_fee_rate
 from matchengine.exchange.full_reports import SELF_TRADE_BITS
 from matchengine.exchange.queries import InstrumentAssets, Position
-from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
 from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, STOPS, DecodedCommand
-from matchengine.exchange.reference.funds import Shortfall, cost, is_fee_rate, own_hold
+from matchengine.exchange.reference.funds import Shortfall, cost, own_hold
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import (
     AT_MARKET,
@@ -36,6 +36,7 @@ from matchengine.exchange.types import (
     MAX_FLOATING_OFFSET,
     MAX_INT64,
     MAX_PARTS,
+    NO_OWN_RATE,
     AttributeFlag,
     CommandType,
     ConditionFlag,
@@ -158,7 +159,7 @@ class Checks:
     def _attributes(self, command: DecodedCommand) -> Reason:
         given = command.attributes or NO_ATTRIBUTES
         if command.has(AttributeFlag.BY_AMOUNT):
-            if not _can_be_by_amount(command, given):
+            if not _can_be_by_amount(command, given, self._state.level):
                 return Reason.TERMS_NOT_ALLOWED
         elif not _has_right_stop(command, given, self._state.level):
             return Reason.INVALID_STOP_PRICE
@@ -340,8 +341,7 @@ class Checks:
         assets = book.assets
         if not assets:
             return NO_REASON
-        is_market_buy = order.side == BUY and not order.price and not order.stop
-        if not is_market_buy:
+        if order.stop or not order.pays_as_it_goes:
             needed = own_hold(assets, order)
         elif order.is_floating:
             # It would follow the book to any price, and no hold covers that.
@@ -357,14 +357,14 @@ class Checks:
         return Reason.INSUFFICIENT_FUNDS
 
     def _cost_at_first_price(self, book: OrderBook, assets: InstrumentAssets, order: Order) -> int:
-        """What a market buy needs to be accepted.  It holds nothing, and buys while the money lasts."""
+        """What a buy without a hold needs to be accepted.  It buys while the money lasts."""
         if book.rules.is_continuous:
             price = book.best(SELL)
         elif self._state.level >= levels.PAYABLE_ORDERS:
             price = max(book.last_price, 1)
         else:
             price = book.last_price
-        return cost(assets, book.rules[Rule.TAKER_FEE], price * order.leaves)
+        return cost(assets, self._state.taker_rate(order), price * order.leaves)
 
     def _post_only(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         if not command.is_post_only or order.stop:
@@ -616,13 +616,29 @@ class Checks:
         reason = self._target(command)
         if reason:
             return reason
-        highest = dict.fromkeys(INSTRUMENT_LIMITS, MAX_INT64) if command.instrument else HIGHEST_LIMITS
-        can_be_set = command.setting in highest and command.setting not in _KEPT_LIMITS
-        if not can_be_set or not 0 <= command.value <= highest[command.setting]:
+        if not self._is_limit(command):
             return Reason.INVALID_LIMIT
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
         return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else NO_REASON
+
+    def _is_limit(self, command: DecodedCommand) -> bool:
+        """Whether a command can set its limit to its value."""
+        if command.instrument and command.setting in OWN_RATES:
+            return self._is_own_rate(command)
+        highest: dict[int, int] = dict.fromkeys(LIMIT_UNITS, MAX_INT64) if command.instrument else HIGHEST_LIMITS
+        can_be_set = command.setting in highest and command.setting not in _KEPT_LIMITS
+        return can_be_set and 0 <= command.value <= highest[command.setting]
+
+    def _is_own_rate(self, command: DecodedCommand) -> bool:
+        """An account can have the rates that its instrument could have."""
+        state = self._state
+        if state.level < levels.ACCOUNT_FEES:
+            return False
+        if command.value == NO_OWN_RATE:
+            return True
+        is_in_range = is_rule_value(OWN_RATES[command.setting], command.value, state.level)
+        return is_in_range and is_fee_rate(state.books[command.instrument].assets, command.value)
 
 
 def _has_flags_of_new(command: DecodedCommand) -> bool:
@@ -635,9 +651,13 @@ def _has_flags_of_new(command: DecodedCommand) -> bool:
     return not others
 
 
-def _can_be_by_amount(command: DecodedCommand, given: Attributes) -> bool:
-    has_no_other_attribute = given == _BY_AMOUNT
-    return has_no_other_attribute and command.ord_type == OrdType.MARKET and command.time_in_force != TimeInForce.FOK
+def _can_be_by_amount(command: DecodedCommand, given: Attributes, level: int) -> bool:
+    if given != _BY_AMOUNT:
+        return False
+    if command.ord_type == OrdType.LIMIT:
+        # A resting order has a quantity, not a budget.
+        return command.time_in_force == TimeInForce.IOC and level >= levels.LIMITED_AMOUNTS
+    return command.ord_type == OrdType.MARKET and command.time_in_force != TimeInForce.FOK
 
 
 def _can_have_minimum(command: DecodedCommand) -> bool:

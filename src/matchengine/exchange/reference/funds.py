@@ -88,18 +88,9 @@ class Funds:
 
     # --- settle ----------------------------------------------------------------------------
 
-    def running_fee(
-        self, assets: InstrumentAssets, rules: Rules, order: Order, price: int, quantity: int, liquidity: Liquidity
-    ) -> int:
+    def running_fee(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, rate: int) -> int:
         """The fee of an order's next fill; the order notes by how much it is rounded."""
         amount = _charged(assets, order.side, price, quantity)
-        if liquidity == Liquidity.TAKER:
-            rate = rules[Rule.TAKER_FEE]
-        elif liquidity == Liquidity.AUCTION:
-            # A rebate comes out of the taker's fee, and an auction has no taker.
-            rate = max(rules[Rule.MAKER_FEE], 0)
-        else:
-            rate = max(rules[Rule.MAKER_FEE], -rules[Rule.TAKER_FEE])
         prepaid = max(order.fee_rounding, 0)
         # The taker may have paid for this rebate with an earlier fill, and that money may have been taken out since.
         max_rebate = self.balance(assets.fee_account, assets.quote).free
@@ -140,12 +131,12 @@ def paid_asset(assets: InstrumentAssets, side: int) -> int:
 
 
 def own_hold(assets: InstrumentAssets, order: Order) -> int:
-    """What an order holds, apart from its OCO leg; nothing for a market order to buy."""
+    """What an order holds, apart from its OCO leg; nothing for a market buy or a buy by amount."""
     if order.oco_cancel_pending:
         return 0
     if order.side != BUY:
         return order.leaves * assets.base_per_lot
-    price = order.price or order.hold_price
+    price = order.hold_price if order.pays_as_it_goes else order.price
     if order.fee_rounding == PER_LOT:
         return order.leaves * cost(assets, assets.max_fee, price)
     return cost(assets, assets.max_fee, price * order.leaves, order.fee_rounding)
@@ -188,10 +179,3 @@ def affordable(assets: InstrumentAssets, rate: int, amount: int, prepaid: int = 
         return amount // assets.quote_per_amount
     before_fee = (amount * WHOLE_RATE + prepaid) // (WHOLE_RATE + rate)
     return before_fee // assets.quote_per_amount
-
-
-def is_fee_rate(assets: InstrumentAssets | None, rate: int) -> bool:
-    """Whether an instrument can have a rate: holds must cover it, and rebates are only paid in the quote asset."""
-    if assets and not assets.is_fee_received:
-        return rate <= assets.max_fee
-    return rate >= 0

@@ -9,10 +9,11 @@ from typing import Final
 
 from matchengine.exchange import levels, snapshot
 from matchengine.exchange.codec import Attributes, unpack_attributes
+from matchengine.exchange.fee_rates import is_fee_rate
 from matchengine.exchange.full_reports import AMOUNT_BYTES, CHOICES, HAS_ATTRIBUTES, HAS_NOTIONAL, WAITS
 from matchengine.exchange.reference.commands import NO_ATTRIBUTES
 from matchengine.exchange.reference.frozen import pack_recorded
-from matchengine.exchange.reference.funds import is_fee_rate, paid_asset
+from matchengine.exchange.reference.funds import paid_asset
 from matchengine.exchange.reference.orders import (
     AT_MARKET,
     BUY,

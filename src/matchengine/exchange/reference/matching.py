@@ -449,8 +449,11 @@ class Matching:
         self._is_first_trade = False
         if taker.budget is not None:
             taker.budget -= price * quantity
-        self._execute(book, taker, trade_id, price, quantity, Liquidity.TAKER)
-        self._execute(book, maker, trade_id, price, quantity, Liquidity.MAKER)
+        taker_rate = self._state.taker_rate(taker)
+        # A rebate comes out of this taker's fee.
+        maker_rate = max(self._state.maker_rate(maker), -taker_rate)
+        self._execute(book, taker, Fill(trade_id, price, quantity, Liquidity.TAKER), taker_rate)
+        self._execute(book, maker, Fill(trade_id, price, quantity, Liquidity.MAKER), maker_rate)
         if maker.peg:
             trade = Fill(trade_id=trade_id, price=price, quantity=quantity)
             self._reports.trade_beside_book(UpdateAction.UNSEEN, maker.side, book.instrument, trade)
@@ -466,7 +469,9 @@ class Matching:
         trade = Fill(trade_id=trade_id, price=price, quantity=quantity)
         self._reports.trade_beside_book(UpdateAction.CROSSED, BUY, book.instrument, trade)
         for order in (bid, ask):
-            self._execute(book, order, trade_id, price, quantity, Liquidity.AUCTION)
+            # An auction has no taker to pay for a rebate.
+            rate = max(self._state.maker_rate(order), 0)
+            self._execute(book, order, Fill(trade_id, price, quantity, Liquidity.AUCTION), rate)
         for order in (bid, ask):
             # The update of the trade has the auction's price, which need not be the order's price.
             if not order.peg:
@@ -483,41 +488,38 @@ class Matching:
             book.note_trade(state.time, state.level, price, quantity)
         return state.last_trade_id
 
-    def _execute(
-        self, book: OrderBook, order: Order, trade_id: int, price: int, quantity: int, liquidity: Liquidity
-    ) -> None:
+    def _execute(self, book: OrderBook, order: Order, fill: Fill, rate: int) -> None:
         """One side of a trade: release what was reserved for it, settle it, and report it."""
         state = self._state
         assets = book.assets
+        price = fill.price
+        quantity = fill.quantity
         state.outrun_leg(order)
         # Before the hold falls, because the hold depends on how the fee is rounded.
-        fee = self._fee(book, assets, order, price, quantity, liquidity) if assets else 0
+        fee = self._fee(book, assets, order, fill, rate) if assets else 0
         state.set_leaves(order, order.leaves - quantity)
         order.cum += quantity
         if order.notional is not None:
             order.notional += price * quantity
-        fill = Fill(trade_id=trade_id, price=price, quantity=quantity, liquidity=liquidity)
         if assets:
             fill.settlement = state.funds.settle(assets, order, price, quantity, fee)
         if book.rules[Rule.POSITIONS]:
-            fill.booking = self._book_position(book, order, fill)
+            fill.booking = self._book_position(book, order, fill, rate)
         status = OrdStatus.PARTIALLY_FILLED if order.leaves else OrdStatus.FILLED
-        reason = Reason.AUCTION if liquidity == Liquidity.AUCTION else NO_REASON
+        reason = Reason.AUCTION if fill.liquidity == Liquidity.AUCTION else NO_REASON
         self._reports.order(order, ExecType.TRADE, status, reason, fill=fill)
         paid = fill.settlement
         if assets and paid and paid.fee:
             state.funds.post(assets.fee_account, paid.fee_asset, paid.fee)
-            self._reports.fee(assets.fee_account, order, trade_id, paid)
+            self._reports.fee(assets.fee_account, order, fill.trade_id, paid)
 
-    def _fee(
-        self, book: OrderBook, assets: InstrumentAssets, order: Order, price: int, quantity: int, liquidity: Liquidity
-    ) -> int:
+    def _fee(self, book: OrderBook, assets: InstrumentAssets, order: Order, fill: Fill, rate: int) -> int:
         """What an order pays for its next fill in an instrument with assets."""
         if self._state.level >= levels.RUNNING_FEES:
-            return self._state.funds.running_fee(assets, book.rules, order, price, quantity, liquidity)
-        return fill_fee(assets, book.rules, order.side, price, quantity, liquidity)
+            return self._state.funds.running_fee(assets, order, fill.price, fill.quantity, rate)
+        return fill_fee(assets, book.rules, order.side, fill.price, fill.quantity, fill.liquidity)
 
-    def _book_position(self, book: OrderBook, order: Order, fill: Fill) -> Booking | None:
+    def _book_position(self, book: OrderBook, order: Order, fill: Fill, rate: int) -> Booking | None:
         """Add a fill to its account's position.  Without assets, its fee is only counted there, and never paid."""
         exact_fee = 0
         quote_fee = 0
@@ -529,7 +531,6 @@ class Matching:
                 base_fee = fill.settlement.fee
         else:
             notional = fill.price * fill.quantity
-            rate = book.rules[Rule.TAKER_FEE if fill.liquidity == Liquidity.TAKER else Rule.MAKER_FEE]
             exact_fee = notional * rate
             if self._state.level < levels.RUNNING_FEES:
                 exact_fee = fee_of(notional, rate) * WHOLE_RATE

@@ -106,6 +106,15 @@ class Order(msgspec.Struct, gc=False):
     attributes: Attributes | None = None
 
     @property
+    def pays_as_it_goes(self) -> bool:
+        """Whether it is a buy that holds nothing while it takes, and pays for each fill out of the free balance.
+
+        A buy by amount does so even with a limit.  A hold at the limit would be more than the amount, so an account
+        could not spend its whole balance.
+        """
+        return self.side == BUY and (not self.price or self.budget is not None)
+
+    @property
     def status(self) -> OrdStatus:
         """The status of an order that stays open."""
         return OrdStatus.PARTIALLY_FILLED if self.cum else OrdStatus.NEW

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from matchengine.exchange.books import Clearance
+from matchengine.exchange.fee_rates import charged_rate
 from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.reference.accounts import Accounts
 from matchengine.exchange.reference.funds import Funds, affordable
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, Order
+from matchengine.exchange.reference.orders import FOR_CLOSE, Order
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.reference.rules import Rules, lowest
 from matchengine.exchange.reference.texts import Texts
@@ -134,13 +135,24 @@ class State:
         return min(order.leaves, most // price) if most else order.leaves
 
     def buying_power(self, order: Order) -> int | None:
-        """The ticks times lots that a market buy can pay for as a taker; None for an order that needs no more funds."""
+        """The ticks times lots that a buy without a hold can pay for as a taker; None if its hold is enough."""
         book = self.books[order.instrument]
-        is_market_buy = order.side == BUY and not order.price
-        if not book.assets or not is_market_buy:
+        if not book.assets or not order.pays_as_it_goes:
             return None
         free = self.funds.spendable(book.assets, order)
-        return affordable(book.assets, book.rules[Rule.TAKER_FEE], free, max(order.fee_rounding, 0))
+        return affordable(book.assets, self.taker_rate(order), free, max(order.fee_rounding, 0))
+
+    def maker_rate(self, order: Order) -> int:
+        """The fee rate of an order's account as a maker, before a rebate is capped."""
+        book = self.books[order.instrument]
+        own = self.accounts.position(order.account, order.instrument).maker_fee
+        return charged_rate(book.assets, own, book.rules[Rule.MAKER_FEE])
+
+    def taker_rate(self, order: Order) -> int:
+        """The fee rate of an order's account as a taker."""
+        book = self.books[order.instrument]
+        own = self.accounts.position(order.account, order.instrument).taker_fee
+        return charged_rate(book.assets, own, book.rules[Rule.TAKER_FEE])
 
     def find(self, account: int, cl_ord_id: int) -> Order | None:
         """An account's open order with a client id, or None."""

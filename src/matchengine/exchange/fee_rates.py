@@ -1,0 +1,34 @@
+"""The fee rates that an instrument allows, and those that an account is charged.
+
+Rules of this file.  An account's own rate fits the instrument when it is set.  The maximum rate and the fee mode can
+change afterwards, so an own rate is bounded again whenever it is charged.  Holds therefore cover every fee.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from matchengine.exchange.queries import InstrumentAssets
+
+
+class FeeRates(NamedTuple):
+    """What an account is charged in an instrument, in millionths.  A maker rate below 0 is a rebate."""
+
+    maker: int
+    taker: int
+
+
+def is_fee_rate(assets: InstrumentAssets | None, rate: int) -> bool:
+    """Whether a rate fits an instrument: holds must cover it, and rebates are only paid in the quote asset."""
+    return _bounded(assets, rate) == rate
+
+
+def charged_rate(assets: InstrumentAssets | None, own: int | None, standard: int) -> int:
+    """The rate for an account whose own rate is ``own``, if the instrument's rate is ``standard``."""
+    return standard if own is None else _bounded(assets, own)
+
+
+def _bounded(assets: InstrumentAssets | None, rate: int) -> int:
+    if assets and not assets.is_fee_received:
+        return min(rate, assets.max_fee)
+    return max(rate, 0)
