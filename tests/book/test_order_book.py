@@ -213,3 +213,13 @@ OrderBook().copy().limit(BUY, 1, 1, time_in_force=DAY)
 print({"open", "socket.__new__"} & {*events}, {"grpc", "numpy"} & {*sys.modules}, threading.active_count())
 """
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "set() set() 1\n"
+
+
+def test_a_limit_order_can_have_an_amount():
+    book = OrderBook()
+    book.limit(SELL, 5, 10)
+    book.limit(SELL, 5, 100)
+    order = book.limit(BUY, price=11, amount=1000, time_in_force="ioc")
+    assert [(trade.quantity, trade.price) for trade in order.trades] == [(5, 10)]
+    assert order.reason == "IOC_REMAINDER"
+    assert book.limit(BUY, price=100, amount=1000).reason == "TERMS_NOT_ALLOWED"

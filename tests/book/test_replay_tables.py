@@ -22,7 +22,13 @@ ORDER_TERMS = [
     {"trail": "1%"},
     {"self_trade": "cancel-oldest"},
 ]
-LIMIT_TERMS = [{"post_only": True}, {"display_quantity": 1}, {"min_quantity": 2}, {"peg": "primary", "peg_offset": 0.5}]
+LIMIT_TERMS = [
+    {"post_only": True},
+    {"display_quantity": 1},
+    {"min_quantity": 2},
+    {"peg": "primary", "peg_offset": 0.5},
+    {"quantity": None, "amount": 450, "time_in_force": "ioc"},
+]
 REPLACE_TERMS = [{}, {"lose_place": True}, {"quantity_is_leaves": True}, {"post_only": False}, {"stop_price": 101.0}]
 
 

@@ -67,6 +67,12 @@ def test_orders_take_profits_wait_for_activation_and_spend_amounts(sent):
     assert (sent[2].new_order.quantity, sent[3].replace.stop_price, sent[3].replace.price) == ("", "6", "")
 
 
+def test_an_order_by_amount_can_have_a_limit(sent):
+    assert main(["submit", "ACME", "buy", "--amount", "70", "--price", "9", "--tif", "ioc"]) == 0
+    order = sent[0].new_order
+    assert (order.ord_type, order.quantity, order.amount, order.price) == (pb.ORD_TYPE_LIMIT, "", "70", "9")
+
+
 def test_only_an_order_with_futures_terms_has_them(sent):
     """A cluster below their level rejects even empty ones."""
     for options in ("5", "5 --reduce-only", "--stop 9 --close-position --by-mark --position-side long"):

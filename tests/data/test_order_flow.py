@@ -133,6 +133,7 @@ def test_a_missing_table_is_an_error_of_the_system(tmp_path):
         ("cancel,9,,,,\n" + CSV, "line 1: there is no column action"),
         (with_column("Price", 11), "line 1: the header has the column Price twice"),
         (with_column("peg_offset", 120), "line 2: the column peg_offset is not supported, and its value '120'"),
+        ("action,cl_ord_id,side,price,quantity,amount\nnew,1,buy,10,,120\n", "line 2: an order by amount never rests"),
         (with_column("amount", 120), "line 2: a new order needs a side, buy or sell, and a quantity or else an amount"),
         (with_column("take_profit", 120), "line 2: take_profit '120' is not one of true, false"),
         (with_column("trail", "2%"), "line 5: a replace cannot change trail"),

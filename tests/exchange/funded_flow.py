@@ -76,9 +76,14 @@ def _order(chance):
             ),
         ]
     )
-    quantity *= 100 if given and given.flags == AttributeFlag.BY_AMOUNT else 1
+    time_in_force = TimeInForce.GTC
+    if given and given.flags == AttributeFlag.BY_AMOUNT:
+        quantity *= 100
+        if name % 2:
+            ord_type = limit
+            time_in_force = TimeInForce.IOC
     price = 0 if ord_type in (market, stop_market) else price
-    how = (pick((1, 2)), ord_type, TimeInForce.GTC, flags, pick((1, 1, 2)))
+    how = (pick((1, 2)), ord_type, time_in_force, flags, pick((1, 1, 2)))
     return CommandRecord(kind, *how, account, 0, name, 0, price, quantity, given)
 
 

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 from exchange_tools import rules_batch, terms
-from random_batches import BANDS, DAY, EDGES, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
+from random_batches import BANDS, DAY, EDGES, FEES, FOK, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
 
 from matchengine.exchange.codec import Conditions, pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
-from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES, LOSS_ACTIVATIONS, OPEN_ORDER_LIMITS
+from matchengine.exchange.levels import (
+    BALANCES,
+    CONDITIONS,
+    KEPT_CHOICES,
+    LIMITED_AMOUNTS,
+    LOSS_ACTIVATIONS,
+    OPEN_ORDER_LIMITS,
+)
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
@@ -102,6 +109,9 @@ class MoneyMarket(Market):
         return self.pick((self._take_profit, self._activated))(place=(account, instrument, side), partner=name)
 
     def _by_amount(self):
+        if self.level >= LIMITED_AMOUNTS and self.chance.random() < 0.5:
+            order = self._new(OrdType.LIMIT, self.pick((*8 * [IOC], GTC, FOK)), quantity=self._amount())
+            return self._flagged(AttributeFlag.BY_AMOUNT, order)
         order = self._new(OrdType.MARKET, self.pick((IOC, IOC, GTC, DAY)), quantity=self._amount())
         return self._flagged(AttributeFlag.BY_AMOUNT, order)
 

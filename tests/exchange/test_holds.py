@@ -106,6 +106,36 @@ def test_a_buy_by_amount_pays_its_fee_out_of_the_coins(venue):
     assert [venue.has(BUYER, usdt), venue.has(BUYER, btc), venue.has(FEES, btc)] == [(10**7, 0), (332_667, 0), (333, 0)]
 
 
+def limited_buy(amount, price):
+    return terms(flags=AttributeFlag.BY_AMOUNT) + new(1, BUY, amount, price, tif=IOC)
+
+
+def test_a_buy_by_amount_with_a_limit_can_spend_a_whole_balance(venue):
+    """A hold for its 9 lots at the limit would be 108.06."""
+    venue.give(BUYER, USD, 100_00)
+    sell(venue, (5, 10_00), (20, 11_00))
+    told = venue.send(limited_buy(100_00, 12_00))
+    assert costs(told) == [(5, 50_03), (4, 44_02)]
+    assert venue.has(BUYER) == (5_95, 0)
+
+
+def test_a_buy_by_amount_with_a_limit_needs_funds_for_its_lots_at_the_best_ask(venue):
+    venue.give(BUYER, USD, 99_99)
+    sell(venue, (20, 10_00))
+    (rejected,) = venue.send(limited_buy(100_00, 12_00))
+    assert rejected.reason == Reason.INSUFFICIENT_FUNDS
+    assert venue.has(BUYER) == (99_99, 0)
+
+
+def test_a_buy_by_amount_with_a_limit_ends_with_its_money(venue):
+    venue.give(BUYER, USD, 100_05)
+    sell(venue, (1, 10_00), (20, 12_00))
+    told = venue.send(limited_buy(109_00, 12_00))
+    assert costs(told) == [(1, 10_01), (7, 84_04)]
+    assert told[-1].reason == Reason.INSUFFICIENT_FUNDS
+    assert venue.has(BUYER) == (6_00, 0)
+
+
 def test_a_stop_buy_holds_at_its_stop_price_and_buys_what_it_can_pay(venue):
     venue.give(BUYER, USD, 110_06)
     sell(venue, (20, 12_00))

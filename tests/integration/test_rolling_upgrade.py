@@ -196,6 +196,13 @@ async def market_orders_have_amounts(cluster, channel):
     return (await report_of(channel, new_order=order)).reason == "AMOUNT_OUT_OF_LIMITS"
 
 
+async def amounts_have_limits(_cluster, channel):
+    """The amount buys no lot, because an accepted order would shift the numbers of the trader's orders."""
+    order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=BUY, ord_type=pb.ORD_TYPE_LIMIT, price="0.01", amount="0.01")
+    order.time_in_force = pb.TIME_IN_FORCE_IOC
+    return (await report_of(channel, new_order=order)).reason in ("QUANTITY_ZERO", "NO_LIQUIDITY")
+
+
 async def identity_is_told(_cluster, channel):
     """Before, the status has none."""
     return bool((await ClusterStub(channel).Status(StatusRequest())).cluster_id)
@@ -370,6 +377,7 @@ FEATURES = [
         Levels(0, 12),
         knows_call_with_assets(lambda client: client.add_instrument("NONE", "1", "1", base="NONE", quote="USD")),
     ),
+    Feature("orders by amount have limits", Levels(0, 13), amounts_have_limits),
 ]
 
 

@@ -53,7 +53,7 @@ class BookTerms(TypedDict, total=False):
     floating: bool
     #: The other OCO leg: an open order of the same account, or its ``cl_ord_id``.
     partner: Order[Any] | SupportsIndex | str | None
-    #: For a market order, the maximum notional to trade, instead of a quantity.
+    #: For a market order or an IOC limit order, the maximum notional to trade, instead of a quantity.
     amount: Number | None
 
 

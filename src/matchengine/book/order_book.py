@@ -120,7 +120,7 @@ class OrderBook(_Generic[Value]):
     def limit(
         self,
         side: SupportsIndex | str,
-        quantity: Number,
+        quantity: Number | None = None,
         price: Number | None = None,
         *,
         account: SupportsIndex = 0,
@@ -131,6 +131,7 @@ class OrderBook(_Generic[Value]):
 
         ``side`` is ``BUY`` or ``SELL``.  Only an order with a ``peg`` may omit its ``price``.  ``cl_ord_id`` is an id
         of your own, which must be unique among the account's open orders: a positive integer, or up to 36 characters.
+        An order with ``time_in_force=IOC`` may have an ``amount`` instead of a ``quantity``.
         """
         return self.__calls.limit(side, quantity, price, account, cl_ord_id, terms)
 

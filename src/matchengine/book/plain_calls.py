@@ -79,7 +79,7 @@ class PlainCalls(Generic[Value]):
     def limit(
         self,
         side: SupportsIndex | str,
-        quantity: Number,
+        quantity: Number | None,
         price: Number | None,
         account: SupportsIndex,
         cl_ord_id: SupportsIndex | str | None,

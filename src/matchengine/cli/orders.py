@@ -158,7 +158,8 @@ def submit(
     price
         The limit price, a decimal number. Without a price the order is a market order.
     amount
-        For a market order, the maximum notional to trade, such as `100.00`, instead of a quantity. Fees are extra.
+        The maximum notional to trade, such as `100.00`, instead of a quantity. Fees are extra. With a `--price`, the
+        order needs `--tif ioc`.
     id
         The client order id: a number, or a string of up to 36 characters. It must be unique among the account's open
         orders. The default is the current time in nanoseconds.
@@ -202,8 +203,10 @@ def submit(
     if futures.close_position and (quantity or amount or price or not stop):
         raise ValueError("--close-position is for a market order with a --stop, and without a quantity or a price")
     has_one_size = futures.close_position or bool(quantity) != bool(amount)
-    if not has_one_size or (amount and (price or peg)):
-        raise ValueError("submit: give either a QUANTITY, or for a market order an --amount")
+    if not has_one_size or (amount and peg):
+        raise ValueError("submit: give either a QUANTITY, or for an order without a --peg an --amount")
+    if amount and price and tif != "ioc":
+        raise ValueError(f"--amount: an order by amount never rests, so with --price {price} it needs --tif ioc")
     terms = OrderTerms(
         amount=amount,
         stop_price=stop,
@@ -232,10 +235,7 @@ def submit(
             symbol, way, quantity, price or "", cl_ord_id=name, time_in_force=_TIMES_IN_FORCE[tif], **terms
         )
 
-    if amount:
-        sent = f"{side} {symbol} for {amount}"
-    else:
-        sent = " ".join(filter(None, (side, quantity, symbol, price and f"@ {price}")))
+    sent = " ".join(filter(None, (side, quantity, symbol, amount and f"for {amount}", price and f"@ {price}")))
     client = OrderClient(addresses, tls, account, "submit", full=futures != _SPOT)
     return client.show(send, as_json=json, sent=printable(sent))
 

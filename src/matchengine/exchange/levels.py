@@ -154,5 +154,5 @@ MORE_LISTINGS: Final = 12
 
 #: An account can have fee rates of its own in an instrument.
 ACCOUNT_FEES: Final = 13
-#: A buy by amount can have a price limit.
+#: An order by amount can have a price limit.
 LIMITED_AMOUNTS: Final = 13

@@ -17,6 +17,7 @@ from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets, OpenOrder
 from matchengine.exchange.types import (
     WHOLE_RATE,
+    AttributeFlag,
     ExecType,
     MovementKind,
     OrdStatus,
@@ -199,6 +200,8 @@ class MoneyAudit:
     def _hold_price(self, report: FullReport) -> tuple[int, bool]:
         """The price at which a buy is held, and True; or the lowest that it may be."""
         given = report.attributes
+        if given and given.flags & AttributeFlag.BY_AMOUNT:
+            return 0, True
         if report.price or not report.flags & WAITS or not given:
             return report.price, bool(report.price)
         if not given.trail:

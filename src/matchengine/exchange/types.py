@@ -178,7 +178,7 @@ class AttributeFlag(IntEnum):
     TAKE_PROFIT = 1
     #: The field for the minimum quantity holds the price at which a trailing stop starts to trail.
     ACTIVATION = 2
-    #: The quantity of a market order is a budget, in ticks times lots.
+    #: The quantity of a market order, or of an IOC limit order, is a budget, in ticks times lots.
     BY_AMOUNT = 4
     #: With ACTIVATION, from level 9 on: that price is reached like a stop price, and not like a take-profit price.
     AFTER_LOSS = 8
@@ -590,7 +590,7 @@ class Reason(IntEnum):
     #: The account lacks the funds for the order, transfer, withdrawal or bust.  In a contract, the order was
     #: cancelled, because its account could not pay what it would lose against the mark.
     INSUFFICIENT_FUNDS = 68
-    #: A market order by amount finds no price on the other side of the book.
+    #: An order by amount finds no price on the other side of the book.
     NO_LIQUIDITY = 69
 
     # assets

@@ -130,6 +130,15 @@ async def test_an_order_for_an_amount_is_restated_when_the_price_rises(desk):
         assert (await at.hear(3))[1:] == ["F 1 ends 2 1 1", "D 2 ends 1 1 0"]
 
 
+async def test_an_order_for_an_amount_ends_at_its_price(desk):
+    async with desk() as at:
+        await fund(at)
+        await at.sell(4, 50)
+        await at.sell(9, 100)
+        at.send("D", "x", {38: None, 152: 450, 44: 99, 59: 3})
+        assert await at.hear(3, STATE) == ["0 0 x 9 0 9", "F 1 x 9 4 5", "4 4 x 9 4 0"]
+
+
 async def test_a_market_order_waits_for_an_auction_and_is_cut_to_its_funds(desk):
     async with desk() as at:
         await fund(at)

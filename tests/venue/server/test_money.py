@@ -112,6 +112,20 @@ async def test_a_rebate_is_a_makers_fee_below_0(venue):
             await buyer.set_rules("PLAIN", maker_fee=-1)
 
 
+async def test_a_buy_by_amount_stops_at_its_limit(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await seller.new_order("ACME", SELL, "4", "10.00", cl_ord_id=1)
+        await seller.new_order("ACME", SELL, "4", "20.00", cl_ord_id=2)
+        _, fill, _, end = await buyer.new_order(
+            "ACME", BUY, "", "10.10", amount="100", time_in_force=pb.TIME_IN_FORCE_IOC, cl_ord_id=1
+        )
+        assert (fill.last_qty, fill.last_px, end.reason) == ("4", "10.00", "IOC_REMAINDER")
+        last = (await reader.order(cl_ord_id=1)).last_report
+        assert (last.by_amount, last.price, last.order_qty) == (True, "10.10", "10")
+        (resting,) = await buyer.new_order("ACME", BUY, "", "10.10", amount="100", cl_ord_id=2)
+        assert resting.reason == "TERMS_NOT_ALLOWED"
+
+
 async def test_orders_have_an_amount_a_profit_to_take_an_activation_and_a_new_stop_price(venue):
     async with venue() as (_, buyer, seller, reader):
         await seller.new_order("ACME", SELL, "40", "10.00", cl_ord_id=1)

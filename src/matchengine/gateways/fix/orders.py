@@ -54,6 +54,7 @@ PEGGED: Final = "P"
 #: OrdType (40): market if touched, a take-profit order.  FIX 4.4 has no type for one with a limit, so this is both.
 IF_TOUCHED: Final = "J"
 _MARKET: Final = "1"
+_LIMIT: Final = "2"
 LIMIT: Final = "2"
 #: ExecInst (18), which may have the first of these beside a peg.
 POST_ONLY: Final = "6"
@@ -307,12 +308,22 @@ def _mass_cancel(message: Message) -> pb.CancelAll:
     return pb.CancelAll(symbol=message.get(Tag.Symbol), side=SIDES.get(message.get(Tag.Side), pb.SIDE_UNSPECIFIED))
 
 
+def _can_be_by_amount(message: Message) -> bool:
+    kind = message.get(Tag.OrdType)
+    is_ioc = TIMES_IN_FORCE[message.get(Tag.TimeInForce)] == pb.TIME_IN_FORCE_IOC
+    never_rests = kind == _MARKET or (kind == _LIMIT and is_ioc)
+    return never_rests and is_zero(message.get(Tag.OrderQty))
+
+
 def _size(message: Message) -> _Fields:
     """The quantity, or the amount to spend or to raise."""
     values = message.values
     if amount := values.get(Tag.CashOrderQty):
-        if message.type != NEW_ORDER or values[Tag.OrdType] != _MARKET or not is_zero(message.get(Tag.OrderQty)):
-            raise ValueError(f"CashOrderQty(152) {amount} is only for a new market order without an OrderQty(38)")
+        if message.type != NEW_ORDER or not _can_be_by_amount(message):
+            raise ValueError(
+                f"CashOrderQty(152) {amount} is only for a new market order, or a new limit order with "
+                "TimeInForce(59) 3, without an OrderQty(38)"
+            )
         return {"amount": amount}
     # An empty quantity would leave that of the order as it is.
     if Tag.OrderQty not in values:

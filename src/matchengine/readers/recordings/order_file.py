@@ -144,6 +144,9 @@ def contradiction(row: Mapping[str, Any]) -> str:
             return "a new order needs a side, buy or sell, and a quantity or else an amount"
         if row.get("price") is None and time_in_force == "gtc" and not _is_stop(row):
             return "without a price this is a market order, which cannot be gtc; give a price, ioc or day"
+        has_limited_amount = row.get("amount") is not None and row.get("price") is not None
+        if has_limited_amount and time_in_force != "ioc":
+            return "an order by amount never rests, so with a price it needs the time_in_force ioc"
     elif action == "reduce" and row.get("quantity") is None:
         return "a reduce needs the quantity to subtract"
     elif action == "replace" and time_in_force and time_in_force != "gtc":

@@ -232,13 +232,14 @@ def random_order(chance: Chance, client: int, cl_ord_id: int, instruments: Seque
 
 
 def _newer_kind(chance: Chance, good_price: int) -> tuple[tuple[int, int], Attributes]:
-    """A take-profit order or a trailing stop that waits for ``good_price``, or a market order of the newer kinds."""
+    """A take-profit or trailing stop that waits for ``good_price``, an order by amount, or one for an auction."""
     waiting = Attributes(stop_price=2, trail=Trail.TICKS, min_quantity=good_price, flags=AttributeFlag.ACTIVATION)
     return chance.choice(
         (
             (_STOP, Attributes(stop_price=good_price, flags=AttributeFlag.TAKE_PROFIT)),
             (_STOP, waiting),
             ((OrdType.MARKET, TimeInForce.IOC), Attributes(flags=AttributeFlag.BY_AMOUNT)),
+            ((OrdType.LIMIT, TimeInForce.IOC), Attributes(flags=AttributeFlag.BY_AMOUNT)),
             ((OrdType.MARKET, TimeInForce.DAY), Attributes()),
         )
     )

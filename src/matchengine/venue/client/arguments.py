@@ -65,7 +65,7 @@ class OrderTerms(TypedDict, total=False):
     take_profit: bool
     #: The price that a trade must reach before a ``trail`` starts to follow.
     activation_price: str
-    #: For a market order, the maximum notional to trade, instead of a quantity.
+    #: For a market order or an IOC limit order, the maximum notional to trade, instead of a quantity.
     amount: str
     #: In a contract: the position that the order belongs to, in hedge mode.
     position_side: pb.PositionSide

@@ -80,7 +80,8 @@ _RULES: Final = {
     "INVALID_FLAGS": "post-only or self-trade prevention is given for an order that cannot have it",
     "TERMS_NOT_ALLOWED": (
         "only a new order can have a peg, a partner, or a display or minimum quantity; an amount is for a market order "
-        "without other terms; each condition has to apply to its command"
+        "or (from machine level 13) an IOC limit order, without other terms; each condition has to apply to its "
+        "command"
     ),
     "INSUFFICIENT_FUNDS": "account {account} lacks the funds for this order in {symbol}",
     "NO_LIQUIDITY": "the book of {symbol} has no price at which the amount could be spent",
@@ -167,7 +168,14 @@ _OF_LISTINGS: Final = {
 }
 #: With these the exchange rejects what its feature level does not have.
 _OF_LEVELS: Final = frozenset(
-    {"INVALID_ORD_TYPE", "INVALID_TIME_IN_FORCE", "INVALID_CL_ORD_ID", "INVALID_FLAGS", "UNKNOWN_COMMAND"}
+    {
+        "INVALID_ORD_TYPE",
+        "INVALID_TIME_IN_FORCE",
+        "INVALID_CL_ORD_ID",
+        "INVALID_FLAGS",
+        "TERMS_NOT_ALLOWED",
+        "UNKNOWN_COMMAND",
+    }
 )
 _FUTURES_COMMANDS: Final = ("set_leverage", "set_margin_type", "move_margin", "set_position_mode", "futures_transfer")
 _NEWER_TIMES_IN_FORCE: Final = (pb.TIME_IN_FORCE_FOK, pb.TIME_IN_FORCE_DAY, pb.TIME_IN_FORCE_GTD)
@@ -287,7 +295,9 @@ class _Rejected:
         time_in_force = f"time in force {self.words()['time_in_force']}"
         is_for_auction = order.time_in_force in (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
         is_market = order.ord_type == pb.ORD_TYPE_MARKET
+        is_limit = order.ord_type == pb.ORD_TYPE_LIMIT
         found = (
+            (is_limit and order.amount, "an order by amount with a price limit", levels.LIMITED_AMOUNTS),
             (self.is_for_futures, "a command for futures", levels.FUTURES),
             (self._command.HasField("conditions"), "a condition", level_of_conditions(self._command.conditions)),
             *((getattr(order, field), each.words, each.level) for field, each in ATTRIBUTES.items()),
