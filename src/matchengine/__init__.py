@@ -44,9 +44,11 @@ from matchengine.errors import (
 
 if TYPE_CHECKING:
     from matchengine.book.order_book import OrderBook
+    from matchengine.replication.auth.directory import CredentialsError
     from matchengine.replication.client.blocking import BlockingClient
     from matchengine.replication.client.channel_pool import ClusterIdentity
     from matchengine.replication.client.client import Client, MachineClient
+    from matchengine.replication.client.refusals import UnauthenticatedError, UnknownNameError
     from matchengine.replication.config import NodeConfig
     from matchengine.replication.contracts.backend import EngineStatus
     from matchengine.replication.contracts.levels import Levels
@@ -58,6 +60,7 @@ if TYPE_CHECKING:
         StateMachine,
     )
     from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
     from matchengine.replication.machines.machine import Machine, query
     from matchengine.replication.machines.migrations import migration
     from matchengine.replication.machines.timers import timer
@@ -66,9 +69,12 @@ if TYPE_CHECKING:
     from matchengine.replication.raft.types import Entry, Role
     from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
     from matchengine.replication.restoring import restore
+    from matchengine.util.durable_files import FileInUseError
+    from matchengine.util.extras import MissingExtraError
     from matchengine.venue.client import fundings
     from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
     from matchengine.venue.client.order_constants import BUY, DAY, FOK, GTC, IOC, SELL
+    from matchengine.venue.journal_compression import UnreadableResponseError
 
 __all__ = [
     "BUY",
@@ -85,6 +91,7 @@ __all__ = [
     "ClusterError",
     "ClusterIdentity",
     "CorruptionError",
+    "CredentialsError",
     "DataDirError",
     "DataDirInUseError",
     "DeadlineError",
@@ -94,6 +101,7 @@ __all__ = [
     "Entry",
     "ExchangeClient",
     "ExchangeReader",
+    "FileInUseError",
     "ForbiddenError",
     "FundingError",
     "GapError",
@@ -101,12 +109,14 @@ __all__ = [
     "HistoryChangedError",
     "InputError",
     "Interruptible",
+    "InvalidArgumentError",
     "Leveled",
     "Levels",
     "Machine",
     "MachineClient",
     "MachineError",
     "MatchEngineError",
+    "MissingExtraError",
     "NewerVersionError",
     "NoLeaderError",
     "Node",
@@ -130,7 +140,11 @@ __all__ = [
     "StoppedError",
     "StorageError",
     "Timing",
+    "TooLargeError",
+    "UnauthenticatedError",
+    "UnknownNameError",
     "UnknownOutcomeError",
+    "UnreadableResponseError",
     "UnstorableStateError",
     "WrongClusterError",
     "fundings",
@@ -147,18 +161,22 @@ _LAZY = {
     "BlockingClient": "matchengine.replication.client.blocking",
     "Client": "matchengine.replication.client.client",
     "ClusterIdentity": "matchengine.replication.client.channel_pool",
+    "CredentialsError": "matchengine.replication.auth.directory",
     "EngineStatus": "matchengine.replication.contracts.backend",
     "Entry": "matchengine.replication.raft.types",
     "ExchangeClient": "matchengine.venue.client.exchange",
     "ExchangeReader": "matchengine.venue.client.exchange",
     "FAST": "matchengine.replication.raft.settings",
+    "FileInUseError": "matchengine.util.durable_files",
     "HASHICORP": "matchengine.replication.raft.settings",
     "Hashable": "matchengine.replication.contracts.state_machine",
     "Interruptible": "matchengine.replication.contracts.state_machine",
+    "InvalidArgumentError": "matchengine.replication.ingress.request_errors",
     "Leveled": "matchengine.replication.contracts.state_machine",
     "Levels": "matchengine.replication.contracts.levels",
     "Machine": "matchengine.replication.machines.machine",
     "MachineClient": "matchengine.replication.client.client",
+    "MissingExtraError": "matchengine.util.extras",
     "Node": "matchengine.replication.node",
     "NodeConfig": "matchengine.replication.config",
     "OrderBook": "matchengine.book.order_book",
@@ -168,6 +186,10 @@ _LAZY = {
     "SnapshotPolicy": "matchengine.replication.replica.snapshot_policy",
     "StateMachine": "matchengine.replication.contracts.state_machine",
     "Timing": "matchengine.replication.raft.settings",
+    "TooLargeError": "matchengine.replication.ingress.request_errors",
+    "UnauthenticatedError": "matchengine.replication.client.refusals",
+    "UnknownNameError": "matchengine.replication.client.refusals",
+    "UnreadableResponseError": "matchengine.venue.journal_compression",
     "migration": "matchengine.replication.machines.migrations",
     "query": "matchengine.replication.machines.machine",
     "restore": "matchengine.replication.restoring",

@@ -1,6 +1,7 @@
 """The library's exceptions, which all derive from :class:`MatchEngineError`.
 
-Malformed arguments raise TypeError or ValueError instead, before anything is sent or stored.
+Malformed arguments raise TypeError or ValueError instead, before anything is sent or stored.  A few errors are defined
+beside the code that raises them.  ``matchengine`` exports both kinds, and docs/reference/errors.md lists them.
 """
 
 from __future__ import annotations

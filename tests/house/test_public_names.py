@@ -2,7 +2,6 @@
 
 import ast
 import inspect
-import pkgutil
 import re
 import subprocess
 import sys
@@ -24,6 +23,21 @@ SHOWN = {
     for number, source in enumerate(re.findall(r"^```python\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE))
 }
 GENERATED = ("matchengine.v1.", "matchengine.wire.")
+ERROR_ROW = re.compile(r"^\| `(\w+Error)`[^|]* \| ([^|]*) \|", re.MULTILINE)
+NOT_EXPORTED = {
+    # A node turns these into a status.
+    *("IdleConnectionError", "NotFoundError", "OtherClusterError", "UnsupportedError"),
+    # These stay inside a gateway.
+    *("ApiError", "KeyForgottenError", "LogonRefusedError", "OutcomeLostError", "SessionLostError"),
+    "UnknownProfitError",
+    # These stay inside a command.
+    *("AnswerError", "ImbalanceError", "NoAnswerError", "PositionMovedError", "TargetAwayError"),
+    # These are handled inside a node or a client.
+    *("BrokenOffError", "BundleError", "DamageError", "FormatError", "MovedError", "NewerLayoutError"),
+    *("NotRegularError", "NotServedError", "UnservedError", "WireError"),
+    # Callers know these as Python's own errors: a malformed argument, and a failed assertion.
+    *("InvariantError", "MissingValueError"),
+}
 
 
 def imported(source):
@@ -97,21 +111,27 @@ def test_every_error_is_public_and_of_one_family():
     assert all(issubclass(getattr(errors, name), matchengine.MatchEngineError) for name in found)
 
 
-def test_errors_that_leave_the_library_are_defined_in_one_place():
-    """Others are caught within their package."""
-    public = {"storage", "sessions", "replica", "runtime", "engines", "client", "cluster", "data"}
-    internal = {"BrokenOffError", "FormatError", "MovedError", "NotRegularError"}
-    found = set()
-    for package in public:
-        root = import_module(f"matchengine.{package}")
-        for info in pkgutil.walk_packages(root.__path__, f"{root.__name__}."):
-            module = import_module(info.name)
-            found |= {
-                name
-                for name, value in vars(module).items()
-                if inspect.isclass(value) and issubclass(value, Exception) and value.__module__ == module.__name__
-            }
-    assert found - internal == set()
+def is_public_error(name):
+    return name.endswith("Error") and name in matchengine.__all__
+
+
+def test_every_error_is_public_unless_it_is_known_to_stay_inside():
+    sources = (path.read_text(encoding="utf-8") for path in (ROOT / "src/matchengine").rglob("*.py"))
+    defined = {name for source in sources for name in re.findall(r"\nclass ([A-Z]\w*Error)\(", source)}
+    assert {name for name in defined if not is_public_error(name)} == NOT_EXPORTED
+
+
+def test_the_table_of_errors_has_each_public_error_with_its_bases():
+    rows = ERROR_ROW.findall((ROOT / "docs/reference/errors.md").read_text(encoding="utf-8"))
+    public = [getattr(matchengine, name) for name in filter(is_public_error, matchengine.__all__)]
+    expected = [(error.__name__, ", ".join(f"`{base.__name__}`" for base in error.__bases__)) for error in public]
+    assert sorted(rows) == sorted(expected)
+
+
+def test_no_other_page_has_a_table_of_errors():
+    """The guide to own services has a table of gRPC statuses."""
+    pages = {page.name for page in ROOT.glob("docs/*/*.md") if ERROR_ROW.search(page.read_text(encoding="utf-8"))}
+    assert pages == {"errors.md", "own-service.md"}
 
 
 @pytest.mark.ci
