@@ -20,7 +20,7 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  a trading program in an environment of its own; the last two need micromamba for Python 3.12
   node-binance, xchange
                  Binance clients for JavaScript and for Java
-  grpc-js        gRPC for Node, which calls the example bank
+  grpc-js        gRPC for Node, with which examples call the exchange and the bank
   wine, qemu     a Python for Windows that Wine runs, and one for Linux on ARM that qemu runs, each with a compiler and
                  the package's dependencies; they need root and micromamba
   guest          qemu, and a Debian with systemd that it boots for the test of power cuts; needs root and x86-64
