@@ -91,6 +91,7 @@ COMMANDS: Final = {
         "instrument": "instrument:app",
         "calendar": "calendars:app",
         "account": "account:app",
+        "fees": "fees:app",
         "access": "access:app",
         "time": "exchange_time:app",
         "bust": "money:bust",

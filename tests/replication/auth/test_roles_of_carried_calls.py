@@ -21,6 +21,9 @@ async def test_traders_and_funders_are_refused_what_their_roles_do_not_allow(cer
         await funder.freeze(TOMS)
         with pytest.raises(RefusedError, match="SetFrozen needs the role admin"):
             await funder.unfreeze(TOMS)
+        for client in trader, funder:
+            with pytest.raises(RefusedError, match="SetFees needs the role admin"):
+                await client.set_fees(TOMS, "ACME", taker_fee=0)
         with pytest.raises(RefusedError, match="'EUR' is not an asset"):
             await funder.deposit(TOMS, "EUR", "1")
         assert (await funder.deposit(TOMS, "USD", "1")).number == 1

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.exchange import codec, layout, money_codec
-from matchengine.exchange.bounds import LIMIT_UNITS, RULE_UNITS
+from matchengine.exchange.bounds import LIMIT_UNITS, OWN_RATES, RULE_UNITS
 from matchengine.exchange.calendars import CalendarAction
 from matchengine.exchange.decimals import FORMATTERS, format_mark, format_units
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
@@ -25,6 +25,7 @@ from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.movements import movements
 from matchengine.exchange.spot_listing import unpack_spot_listing
 from matchengine.exchange.types import (
+    NO_OWN_RATE,
     OPERATOR_FUTURES_COMMANDS,
     CommandType,
     ExecType,
@@ -218,6 +219,9 @@ class CommandWords:
         if limit == Limit.BLOCKED:
             return _Setting("block " if record.value else "unblock ", account)
         where = f" in {self._symbol(record.instrument)}" if record.instrument else ""
+        if limit in OWN_RATES:
+            rate = "cleared" if record.value == NO_OWN_RATE else record.value
+            return _Setting(f"set fees of {account}{where}: ", f"{_words(limit)} {rate}")
         value = self._value(record.instrument, LIMIT_UNITS.get(limit), record.value)
         return _Setting(f"set limits of {account}{where}: ", f"{_words(limit)} {value}")
 
@@ -275,6 +279,9 @@ class CommandWords:
         numbered = {(row.kind, row.source, row.number) for row in rows}
         moved = {(row.kind, row.account, row.asset, abs(row.amount or row.reserved)) for row in rows}
         for each in requests:
+            if each.asset == money_codec.NO_ASSET and each.kind not in money_codec.ENDINGS:
+                yield self._marked(f"invalid instruction {each.source} {each.number}", has_effect=False)
+                continue
             decimals = self._assets[each.asset].decimals if each.asset in self._assets else 0
             funds = f"{format_units(each.amount, decimals)} {self._asset(each.asset)}"
             account = f"account {each.account}"

@@ -7,10 +7,10 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery
+from matchengine.venue.server.account_fees import rates_in_force
 from matchengine.venue.server.balances import account_balances, assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
@@ -44,7 +44,7 @@ class AccountOverviews:
         engine = engine_of(self._node)
         account = request.account
         listed = [each.number for each in engine.listed_instruments()]
-        fees = [_fees(engine, number) for number in listed if number not in engine.futures.markets]
+        fees = [rates_in_force(engine, account, number) for number in listed if number not in engine.futures.markets]
         traded = [each for symbol in symbols for each in engine.instruments_with_symbol(symbol)]
         traded.sort(key=attrgetter("number"))
         overview = pb.AccountOverview(
@@ -89,10 +89,3 @@ def _shown_assets(engine: MatchingEngine, listed: Iterable[int]) -> Sequence[Ass
 
 def _last_report(query: ReportQuery, until: int, view: JournalView) -> Page[bytes]:
     return queries.finish(queries.reports(view, query, Paging(limit=1, newest=True), until))
-
-
-def _fees(engine: MatchingEngine, instrument: int) -> tuple[int, int]:
-    """What a maker and a taker pay, in millionths."""
-    if not (engine.rule(instrument, Rule.POSITIONS) or engine.instrument_assets(instrument)):
-        return 0, 0
-    return engine.rule(instrument, Rule.MAKER_FEE), engine.rule(instrument, Rule.TAKER_FEE)

@@ -23,6 +23,7 @@ from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.server.account_fees import wire_fees
 from matchengine.venue.server.batches import check_size
 from matchengine.venue.server.node_exchange import engine_of, level_of
 from matchengine.venue.server.typed_values import TypedValues
@@ -72,7 +73,7 @@ def _limit_records(account: int, instrument: Instrument | None, limits: pb.Accou
 
 
 def wire_account(engine: MatchingEngine, account: int, *, omit_settled: bool = False) -> pb.AccountResponse:
-    """The limits and positions of an account; ``omit_settled`` as in ``AccountRequest``."""
+    """The limits, positions and own fee rates of an account; ``omit_settled`` as in ``AccountRequest``."""
     response = pb.AccountResponse(limits=pb.AccountLimits(), frozen=engine.is_frozen(account))
     wide = [limit for limit in _LIMITS.fields if limit not in LIMIT_UNITS]
     _LIMITS.fill(response.limits, {limit: engine.limit(account, limit) for limit in wide}, None)
@@ -80,6 +81,9 @@ def wire_account(engine: MatchingEngine, account: int, *, omit_settled: bool = F
         is_settled = engine.is_delisted(number) and engine.instrument_assets(number) is not None
         if not (omit_settled and is_settled):
             response.positions.append(_wire_position(engine, engine.instruments[number - 1], position))
+        has_own_rate = position.maker_fee is not None or position.taker_fee is not None
+        if has_own_rate and not engine.is_delisted(number):
+            response.fees.append(wire_fees(engine, account, engine.instruments[number - 1], position))
     return response
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import grpc
 from msgspec.structs import replace
 
-from matchengine.errors import BusyError, ForbiddenError
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -30,8 +30,10 @@ from matchengine.exchange.codec import (
     unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
+from matchengine.exchange.grants import first_account
 from matchengine.exchange.layout import KIND_SESSIONS
 from matchengine.exchange.levels import (
+    ACCOUNT_FEES,
     BALANCES,
     FREEZES,
     FUNDING_GROUPS,
@@ -49,7 +51,6 @@ from matchengine.replication.contracts.failures import CARRIES_CALLS_KEY
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.replication.ingress.request_ids import has_request_ids
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
@@ -63,7 +64,8 @@ from matchengine.replication.sessions.request_table import KEY_BYTES
 from matchengine.util.answers import Answer, behind, head, size_of, whole
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
-from matchengine.venue.server import funding
+from matchengine.venue.server import funding, invalid_fundings
+from matchengine.venue.server.account_fees import pack_fees
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
 from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
@@ -105,7 +107,7 @@ _INSTRUMENTS_AT_ONCE: Final = 256
 #: How the identity of a funder begins.
 _FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
 
-_Setting = TypeVar("_Setting", pb.SetRulesResponse, pb.SetLimitsResponse, pb.SetGrantsResponse)
+_Setting = TypeVar("_Setting", pb.SetRulesResponse, pb.SetLimitsResponse, pb.SetFeesResponse, pb.SetGrantsResponse)
 _Change = TypeVar("_Change", pb.AssetsChangeResponse, pb.BustResponse)
 
 
@@ -144,7 +146,10 @@ class _Batches:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
         key = await self._key(request.key) if request.HasField("key") else None
         deadline_ns = await self._deadline(request.deadline) if request.deadline else 0
-        return await self._requests.propose(request, packed, key, deadline_ns)
+        propose = partial(self._requests.propose, request, packed, key)
+        if key is None:
+            return await propose(deadline_ns)
+        return await self._ids.propose_keyed(request, key, first_account(packed), propose, deadline_ns)
 
     async def _propose_requests(self, request: pb.SubmitRequest) -> PendingOutcome:
         """Propose a gateway's batch with a table."""
@@ -158,13 +163,7 @@ class _Batches:
             return await propose(table=all_late(table))
         table = replace(table, deadlines=self._node.group.clock.deadlines_in_log(table.deadlines))
         table = sessions_of(self._node).with_keys_in_use(table)
-        if not has_request_ids(CALLER.get(), table.keys):
-            return await propose(table=table)
-        try:
-            return await self._ids.propose(table.keys, partial(propose, table=table))
-        except BusyError:
-            # An error would hold up the whole session.  In a late batch, repetitions are still recognized.
-            return await propose(table=all_late(table))
+        return await self._ids.propose_table(request, table, propose)
 
     async def _deadline(self, deadline_ns: int) -> int:
         require_positive("deadline", deadline_ns)
@@ -223,6 +222,8 @@ class _Batches:
             response.sent_time = request.sent_time
             response.leader_time = time.time_ns()
             response.finds_second_keys = True
+        if refusals := self._ids.refusals_of(request):
+            response.above_share.update(refusals)
         return response
 
     def _typed_response(self, request: pb.SubmitRequest, reply: SessionAnswer, **part: Any) -> pb.SubmitResponse:
@@ -400,6 +401,14 @@ class OrderEntryService(OrderEntryServicer):
         return response
 
     @unary
+    async def SetFees(self, request: pb.SetFeesRequest) -> pb.SetFeesResponse:
+        """Set or clear an account's own fee rates in an instrument."""
+        await self._prepare(request, "fee rates of accounts", machine=ACCOUNT_FEES)
+        engine = engine_of(self._node)
+        packed = pack_fees(engine, find_instrument(engine, request.symbol), request)
+        return await self._set(request, packed, pb.SetFeesResponse())
+
+    @unary
     async def SetGrants(self, request: pb.SetGrantsRequest) -> pb.SetGrantsResponse:
         """Grant accounts to a trader, or revoke them."""
         await self._prepare(request, "grants of accounts")
@@ -449,9 +458,21 @@ class OrderEntryService(OrderEntryServicer):
         if request.all_or_nothing:
             funding.check_group(requests)
         packed = pack_funding(requests, all_or_nothing=request.all_or_nothing)
-        move = self._move_once if request.HasField("request_id") else self._move
-        outcomes = await move(request, packed, response)
+        outcomes = await self._move_with_options(request, packed, packed, response)
         response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
+        return response
+
+    @unary
+    async def FundConsumingInvalid(self, request: pb.FundWithOptionsRequest) -> pb.FundResponse:
+        """The same, but an invalid funding is refused like any other, and uses its number."""
+        await self._prepare(request, "fundings with consume_invalid", machine=FUNDING_GROUPS)
+        engine, response = engine_of(self._node), pb.FundResponse()
+        requests = funding.parse_fundings(engine, request.fundings, invalid_fundings.request_or_placeholder)
+        if request.all_or_nothing:
+            funding.check_group(requests)
+        packed = pack_funding(requests, all_or_nothing=request.all_or_nothing)
+        outcomes = await self._move_with_options(request, packed, invalid_fundings.identifying_bytes(request), response)
+        response.outcomes.extend(invalid_fundings.wire_outcomes(engine, request, requests, outcomes))
         return response
 
     @unary
@@ -485,11 +506,15 @@ class OrderEntryService(OrderEntryServicer):
         moved = await execute(self._requests, request, packed, response, batch_header(packed).kind)
         return _outcomes_in(moved, packed, request.sequence) if moved else []
 
-    async def _move_once(
-        self, request: pb.FundWithOptionsRequest, packed: bytes, response: pb.FundResponse
+    async def _move_with_options(
+        self, request: pb.FundWithOptionsRequest, packed: bytes, contents: bytes, response: pb.FundResponse
     ) -> list[MoneyOutcome]:
-        """The same with a request id.  A reused id is no gRPC error, because the request has used its sequence."""
-        reply, response.request_id_reused = await fund_once(self._node, self._requests, self._ids, request, packed)
+        """The same, but once for a request id, which stands for ``contents``."""
+        if not request.HasField("request_id"):
+            return await self._move(request, packed, response)
+        reply, is_reused = await fund_once(self._node, self._requests, self._ids, request, packed, contents)
+        # A reused id is no gRPC error, because the request has used its sequence.
+        response.request_id_reused = is_reused
         response.sequence = request.sequence
         response.status = wire_status(reply.status)
         if response.request_id_reused or reply.status is not SESSION_OK:
