@@ -102,6 +102,12 @@ async def test_a_start_warns_of_a_contract_without_a_limit_or_a_flow(tmp_path, p
     assert remedy in warning
 
 
+def test_an_own_rate_below_the_needed_fee_is_warned_of():
+    text = WITH_CONTRACT.replace("key = true ", "fees.ACMEUSD-PERP.maker_fee = 999\nkey = true ")
+    (warning,) = warnings_of(text)
+    assert warning.endswith("give no account a rate below 1000 in fees.ACMEUSD-PERP")
+
+
 def test_nobody_can_compute_the_prices_of_a_new_class():
     assert [each.flow.unpredictable for each in read_venue("class.toml", WITH_CONTRACT).instruments] == [True, True]
 

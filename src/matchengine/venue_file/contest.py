@@ -36,6 +36,9 @@ def _remedies(venue: VenueFile, contract: InstrumentEntry) -> Iterator[str]:
     terms = contract.contract or {}
     if min(terms.get("maker_fee", 0), terms.get("taker_fee", 0)) < fee:
         yield f"set maker_fee and taker_fee to {fee} or more"
+    own_rates = (rate for each in venue.accounts for rate in each.fees.get(contract.symbol, {}).values())
+    if any(rate is not None and rate < fee for rate in own_rates):
+        yield f"give no account a rate below {fee} in fees.{contract.symbol}"
     limits = [Decimal(each.limits.get(contract.symbol, {}).get("max_position") or 0) for each in venue.accounts]
     if not all(limits):
         yield f"give every account a limit {contract.symbol}.max_position"

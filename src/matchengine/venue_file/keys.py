@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple, get_type_hints
 
-from matchengine.venue.client.arguments import LimitArguments, RuleArguments
+from matchengine.venue.client.arguments import DecimalValue, LimitArguments, RuleArguments
 
 
 class Key(NamedTuple):
@@ -37,7 +37,7 @@ _PATH: Final = "path"
 _TABLE: Final = "table"
 _OPTIONS: Final = "boolean or table"
 _REQUIRED: Final = "required"
-_KINDS: Final = {bool: _FLAG, int: _WHOLE, str: _DECIMAL}
+_KINDS: Final = {bool: _FLAG, int: _WHOLE, str: _DECIMAL, DecimalValue: _DECIMAL}
 
 
 def _rule(kind: str, meaning: str = "", default: str = "") -> Key:
@@ -355,6 +355,7 @@ ACCOUNT: Final = KeyTable(
         "leverage": Key(_WHOLE, "The account's leverage in each contract of the file.", "initially 20"),
         "margin_type": Key(_TEXT, '`"cross"` or `"isolated"`, in each contract of the file.', 'initially `"cross"`'),
         "limits": Key(_TABLE, "The account's limits; see below."),
+        "fees": Key(_TABLE, "The account's own fee rates, by symbol; see below."),
         "key": Key(
             _OPTIONS,
             "An [API key](docs/guides/web-gateway.md#keys) for the web gateway. `true` generates an API key and a "
@@ -381,6 +382,16 @@ LIMITS_IN_ONE: Final = KeyTable(
     "`[accounts.NAME.limits.SYMBOL]`",
     "These limits apply to one instrument.",
     {name: key for name, key in _LIMITS.items() if key.kind == _DECIMAL},
+)
+
+FEES: Final = KeyTable(
+    "`[accounts.NAME.fees.SYMBOL]`",
+    "These [rates](docs/reference/money.md#an-accounts-own-rates) replace the rates of one instrument or contract. "
+    'Deleting a key changes nothing; `""` returns to the instrument\'s rate.',
+    {
+        "maker_fee": Key(_WHOLE, "The maker's fee, in millionths of the notional; below 0 for a rebate."),
+        "taker_fee": Key(_WHOLE, "The taker's fee, in millionths of the notional."),
+    },
 )
 
 API_KEY: Final = KeyTable(

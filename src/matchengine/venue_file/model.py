@@ -223,6 +223,8 @@ class AccountEntry(msgspec.Struct, frozen=True):
     #: What is deposited in all into its futures wallet, or "".
     futures: str = ""
     settings: FuturesSettings = NO_SETTINGS
+    #: Arguments of the client's ``set_fees`` by symbol.
+    fees: dict[str, dict[str, int | None]] = {}
 
 
 class Roster(msgspec.Struct, frozen=True):

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from matchengine.errors import FundingError, RefusedError
 from matchengine.exchange.funding import MAX_EARLIER_SOURCES, MAX_SOURCES
 from matchengine.exchange.layout import MAX_DECIMALS
-from matchengine.exchange.levels import BALANCES, FUTURES, MORE_SOURCES, STATIC_BANDS
+from matchengine.exchange.levels import ACCOUNT_FEES, BALANCES, FUTURES, MORE_SOURCES, STATIC_BANDS
 from matchengine.gateways.web.desk.names import put_name, read_names
 from matchengine.gateways.web.server.keys import issue_key, put_key, read_keys, revoked_keys
 from matchengine.gateways.web.server.signatures import ApiKey
@@ -28,6 +28,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.traders.agents import AGENTS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2
+from matchengine.venue.client.account_fees import fees_in, own_rate
 from matchengine.venue.client.arguments import assets_of, phase_name
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
@@ -94,6 +95,9 @@ async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "", *, i
     if venue.contract_asset:
         needed = FUTURES
         what = "the file's contracts need"
+    if any(each.fees for each in venue.accounts):
+        needed = ACCOUNT_FEES
+        what = "the fees of the file's accounts need"
     if level < needed:
         remedy = "upgrade all nodes, and run `matchengine cluster upgrade`"
         found.obstacles.append(f"{what} machine level {needed}, and the cluster is at {level}; {remedy}")
@@ -180,6 +184,7 @@ class _Planner:
             if account.settings != NO_SETTINGS:
                 await self._futures_settings(account)
             await self._limits(account)
+            await self._fees(account)
             for asset, amount in account.funds.items():
                 await self._funds(account, asset, amount)
         if forgotten := self._forgotten:
@@ -423,6 +428,17 @@ class _Planner:
                 call = partial(ExchangeClient.set_limits, account=account.number, symbol=symbol, **limits)
                 self._add(_subject(account), text, call)
 
+    async def _fees(self, account: AccountEntry) -> None:
+        if not account.fees:
+            return
+        status = await self._reader.for_account(account.number).account_status()
+        for symbol, wanted in account.fees.items():
+            present = {name: own_rate(fees_in(status, symbol), name) for name in wanted}
+            if rates := {name: rate for name, rate in wanted.items() if rate != present[name]}:
+                text = ", ".join(_rate_change(name, present[name], rate) for name, rate in rates.items())
+                call = partial(ExchangeClient.set_fees, account=account.number, symbol=symbol, **rates)
+                self._add(_subject(account), f"in {symbol}, {text}", call)
+
     async def _funds(self, account: AccountEntry, asset: str, wanted: str, *, is_futures: bool = False) -> None:
         """Plan the deposit of what is not paid yet, into the spot balance or the futures wallet."""
         subject = _subject(account)
@@ -515,6 +531,12 @@ def _described(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> str:
         for name, value in wanted.items()
         if value != present.get(name, 0)
     )
+
+
+def _rate_change(name: str, present: int | None, wanted: int | None) -> str:
+    """Like :func:`_described`, for an account's own rate, where 0 is a value."""
+    earlier = "" if present is None else f"{present} -> "
+    return f"{name} {earlier}{'none' if wanted is None else wanted}"
 
 
 def _spelt(name: str, value: Any) -> str:

@@ -308,6 +308,7 @@ class _Reader:
         funds, limits = dict(self._funds(table.table("funds"))), self._limits(table.table("limits"))
         futures = self._futures_amount(table) if "futures" in table else ""
         settings = self._futures_settings(table)
+        fees = self._fees(table.table("fees"))
         if len(self._accounts) + count > MAX_ACCOUNTS:
             raise table.mistake("count", f"a file has at most {MAX_ACCOUNTS} accounts")
         if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > _MAX_FUNDS:
@@ -324,7 +325,7 @@ class _Reader:
                 raise table.mistake("", f"{name} is the name of account {self._accounts[name].number} already")
             if (holder := self._holders.setdefault(number, name)) != name:
                 raise table.mistake("number", f"account {number} already belongs to {holder}; choose another number")
-            self._accounts[name] = AccountEntry(name, number, funds, limits, futures, settings)
+            self._accounts[name] = AccountEntry(name, number, funds, limits, futures, settings, fees)
             self._key(table, {"account": number, "trader": name}, is_usual=False)
             if table.is_wanted("fix", is_usual=False):
                 self._session(table, name, number)
@@ -376,6 +377,26 @@ class _Reader:
                     table.whole(key, 0, _COUNTS[key]) if key in _COUNTS else table.flag(key)
                 )
         return limits
+
+    def _fees(self, table: TomlTable) -> dict[str, dict[str, int | None]]:
+        for key in keys.FEES.keys:
+            if key in table:
+                raise table.mistake(key, f"this holds for one instrument; write SYMBOL.{key}")
+        table.allow(*self._instruments)
+        return {symbol: self._rates(table.table(symbol), self._instruments[symbol]) for symbol in table}
+
+    def _rates(self, table: TomlTable, instrument: InstrumentEntry) -> dict[str, int | None]:
+        table.allow(*keys.FEES.keys)
+        has_fees = instrument.contract or instrument.assets or instrument.rules.get("positions")
+        rates: dict[str, int | None] = {}
+        for key in table:
+            is_cleared = table.values[key] == ""
+            rates[key] = None if is_cleared else table.whole(key, *RULE_RANGES[key], unit=_MILLIONTHS)
+            if rates[key] and not has_fees:
+                raise table.wrong(key, "is charged only in an instrument with base and quote, or with positions = true")
+            with table.checking(key):
+                self._exchange.check_own_rate(instrument.symbol, key, rates[key])
+        return rates
 
     def _operator(self, table: TomlTable) -> None:
         table.allow(*keys.OPERATOR.keys)

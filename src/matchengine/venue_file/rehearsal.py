@@ -23,8 +23,10 @@ from matchengine.exchange.types import Reason
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2
 from matchengine.venue.client import fundings
+from matchengine.venue.client.account_fees import fees_request
 from matchengine.venue.client.futures import DEFAULT_BRACKETS
 from matchengine.venue.server import funding
+from matchengine.venue.server.account_fees import pack_fees
 from matchengine.venue.server.accounts import pack_limits, wire_account
 from matchengine.venue.server.futures import find_market, parse_funding_rate, parse_terms
 from matchengine.venue.server.futures_views import wire_contract
@@ -146,6 +148,10 @@ class Rehearsal:
         fields: dict[str, Any] = {name: value}
         self._set(pack_limits(1, self._instrument(symbol), pb.AccountLimits(**fields)))
         return str(getattr(limits_of(wire_account(self._engine, 1), symbol), name))
+
+    def check_own_rate(self, symbol: str, name: str, rate: int | None) -> None:
+        """Set one fee rate of an account in an instrument."""
+        self._set(pack_fees(self._engine, self._instrument(symbol), fees_request(1, symbol, {name: rate})))
 
     def price(self, symbol: str, price: str) -> str:
         """A price in an instrument."""
