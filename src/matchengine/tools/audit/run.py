@@ -19,6 +19,7 @@ import msgspec
 
 from matchengine.errors import CorruptionError, NewerVersionError
 from matchengine.exchange.decimals import format_units
+from matchengine.exchange.fee_audit import check_fees
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.futures.audit import FuturesAudit
 from matchengine.exchange.levels import NEWEST_LEVEL
@@ -219,17 +220,18 @@ class Audit:
                 self._note(entry - 1, RangeVerdict.CONFIRMED)
                 return False
             if exchange.engine.assets:
-                self._feed_money(kept)
+                self._feed_money(exchange, kept)
             self.findings.batches += 1
             if b"".join(kept.reports) != b"".join(executed.reports):
                 self.findings.seeded_batches += 1
         return True
 
-    def _feed_money(self, kept: ExecutedBatch) -> None:
+    def _feed_money(self, exchange: ExchangeStateMachine, kept: ExecutedBatch) -> None:
         reports = [*unpack_full_reports(b"".join(kept.reports))]
         try:
             with _at_entry(kept.index):
                 self.findings.movements += self._money.feed(reports, kept.level)
+                check_fees(kept.command, reports, exchange.engine.fee_rates)
                 self.findings.futures_reports += self._futures.feed(reports)
         except ImbalanceError:
             self._note(kept.index - 1, RangeVerdict.CONFIRMED)
