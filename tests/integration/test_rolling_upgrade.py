@@ -322,6 +322,14 @@ async def the_house_limits_positions(cluster, channel):
     return report.reason == "POSITION_OUT_OF_LIMITS"
 
 
+async def accounts_have_own_fees(cluster, _channel):
+    """A taker gets no rebate, so the call is refused at each level, and changes nothing."""
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
+        with pytest.raises(RefusedError, match=r"only a maker|needs feature level|too old") as refused:
+            await client.set_fees(1, "ACME", taker_fee=-1)
+    return "only a maker" in str(refused.value)
+
+
 def knows_call_with_assets(call):
     """The call names an unknown asset, so it is refused at each level, and changes nothing."""
 
@@ -377,6 +385,7 @@ FEATURES = [
         Levels(0, 12),
         knows_call_with_assets(lambda client: client.add_instrument("NONE", "1", "1", base="NONE", quote="USD")),
     ),
+    Feature("accounts have their own fee rates", Levels(0, 13), accounts_have_own_fees),
     Feature("orders by amount have limits", Levels(0, 13), amounts_have_limits),
 ]
 
