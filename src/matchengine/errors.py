@@ -139,7 +139,7 @@ class NoLeaderError(MatchEngineError):
 class SessionExpiredError(MatchEngineError):
     """The cluster no longer knows the session.
 
-    Unacknowledged commands may or may not have taken effect.  An ``ExchangeClient`` continues in a new session.
+    Unacknowledged commands may or may not have taken effect.  The client continues in a new session.
     """
 
 

@@ -1,9 +1,9 @@
 """Blocking clients, for scripts and notebooks.
 
 They have the same names, methods, arguments and errors as the asynchronous clients in :mod:`matchengine`, but each call
-blocks until its result is ready.  While it is open, each client runs an event loop on its own thread.  Several threads
-may share a client.  Do not call a client from the thread that runs the node's event loop, because the node could not
-respond.
+blocks until its result is ready.  From its first call or its ``open()`` on, each client runs an event loop on its own
+thread.  Several threads may share a client, and forked workers may inherit one that has not been used.  Do not call a
+client from the thread that runs the node's event loop, because the node could not respond.
 """
 
 # ruff: noqa: SLF001 - the classes of this file share the thread of a client
@@ -44,6 +44,8 @@ _iterating = BlockingClient.iterating
 
 class _BlockingSession(BlockingClient[S], Generic[S, C, A]):
     """What clients with a session share."""
+
+    _connects_itself = True
 
     def apply(self, command: C) -> A:
         """Send one command and return its response.
@@ -92,6 +94,8 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
 class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
     """The blocking version of :class:`matchengine.MachineClient`."""
 
+    _connects_itself = True
+
     def __init__(
         self,
         machine_class: type[Machine[C, R]],
@@ -129,6 +133,8 @@ class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
 
 class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
     """The blocking version of :class:`matchengine.ExchangeReader`."""
+
+    _connects_itself = True
 
     def __init__(
         self,

@@ -8,7 +8,7 @@ import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
 from async_waiting import until
-from matchengine import MachineClient, RefusedError, RejectedError, StoppedError, sync
+from matchengine import MachineClient, RejectedError, StoppedError, sync
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import Holder, KeyValue, Store, StoreClient
 
@@ -70,7 +70,6 @@ async def wait_in_queue(store, machine, **options):
         (lambda store: store.compare_and_set("k", 1, "v"), TypeError, "expected: 1 is int, not str"),
         (lambda store: store.grant(float("nan")), ValueError, "ttl_s: nan is not from 0.1 to 31536000"),
         (lambda store: store.lock("job", timeout_s=-1).__aenter__(), ValueError, "timeout_s: -1 is not at least 0"),
-        (lambda store: store.lock("job").__aenter__(), RefusedError, "the client is not open"),
     ],
 )
 async def test_bad_input_is_refused_before_anything_is_sent(call, error, text):

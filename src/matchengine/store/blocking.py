@@ -62,6 +62,8 @@ def _holding(
 class StoreClient(BlockingClient[store.StoreClient]):
     """The blocking version of :class:`matchengine.store.StoreClient`."""
 
+    _connects_itself = True
+
     def __init__(
         self,
         addresses: str | Sequence[str] | MachineClient[Any, Any],

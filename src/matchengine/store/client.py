@@ -153,7 +153,7 @@ class StoreClient:
     """A client for nodes that run a :class:`Store`; see :class:`matchengine.Client` for arguments and errors.
 
     Instead of ``addresses`` and the other arguments, it takes a :class:`matchengine.MachineClient` of the store or of a
-    subclass, such as ``node.client()``, which it opens and closes.  After SessionExpiredError it opens a new session.
+    subclass, such as ``node.client()``, which it opens and closes.  It connects at its first call, and after failures.
 
     Keys and values are strings; other types raise TypeError.  Reads are linearizable, and each write takes effect once.
     A write raises RejectedError if its key is empty or longer than 1,024 characters, its ``lease`` has ended, or its

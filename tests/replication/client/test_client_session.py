@@ -178,26 +178,27 @@ async def test_a_full_session_is_resumed_with_newer_acknowledgements(memory_clus
         assert cluster.recorder.commands == numbered(40)
 
 
-async def test_an_expired_session_is_a_clear_error_and_executes_nothing(memory_cluster):
+async def test_an_expired_session_is_a_clear_error_and_the_next_command_gets_a_new_one(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        await client.apply(b"before")
-        cluster.apply(close_envelope(client.session.session_id))
         for _ in range(2):
+            cluster.apply(close_envelope(client.session.session_id))
             with pytest.raises(SessionExpiredError, match="unknown"):
-                await client.apply(b"after")
-        assert cluster.recorder.commands == [b"before"]
+                await client.apply(b"lost")
+            await client.apply(b"after")
+        assert cluster.recorder.commands == [b"after", b"after"]
 
 
-async def test_an_open_session_is_not_opened_again_and_an_ended_one_says_why(memory_cluster):
+async def test_an_open_session_is_not_opened_again_and_an_ended_one_is(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         await client.apply(b"before")
         await client.open()
         assert await client.apply(b"after") == b"did after"
         assert client.session.streams == 1
         cluster.apply(close_envelope(client.session.session_id))
-        for attempt in (client.apply(b"never"), client.open()):
-            with pytest.raises(SessionExpiredError):
-                await attempt
+        with pytest.raises(SessionExpiredError):
+            await client.apply(b"never")
+        await client.open()
+        assert len(cluster.machine) == 1
 
 
 async def test_two_that_open_a_client_at_once_share_its_session(memory_cluster):
@@ -208,21 +209,19 @@ async def test_two_that_open_a_client_at_once_share_its_session(memory_cluster):
         await client.close()
 
 
-async def test_an_opening_that_was_stopped_at_the_last_moment_is_made_good(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        client.session._stop()
-        await client.open()
-        assert await client.apply(b"x") == b"did x"
-
-
-async def test_an_opening_that_was_stopped_at_the_last_moment_is_kept_alive(memory_cluster, monkeypatch):
+async def test_an_opening_that_failed_at_the_last_moment_is_made_good_and_kept_alive(memory_cluster, monkeypatch):
     monkeypatch.setattr(failover, "KEEP_ALIVE_S", 0.01)
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        client.session._stop()
-        while not cluster.keep_alives.empty():
-            cluster.keep_alives.get_nowait()
-        await client.open()
-        assert await cluster.keep_alives.get() == client.session.session_id
+    async with memory_cluster(1) as cluster:
+        client = Client(addresses(cluster))
+        client.session.before_commands = AsyncMock(side_effect=[NoLeaderError(), NoLeaderError(), None])
+        for _ in range(2):
+            with pytest.raises(NoLeaderError):
+                await client.open()
+        async with client:
+            assert await client.apply(b"x") == b"did x"
+            assert len(cluster.machine) == 1
+            while await cluster.keep_alives.get() != client.session.session_id:
+                pass
 
 
 async def test_a_call_alone_that_cannot_be_made_ends_the_session(memory_cluster):
@@ -231,9 +230,11 @@ async def test_a_call_alone_that_cannot_be_made_ends_the_session(memory_cluster)
         async def wrong(*_):
             raise TypeError("no message")
 
-        for call in (call_alone(client, wrong), client.apply(b"y")):
-            with pytest.raises(UnknownOutcomeError, match="no message"):
-                await call
+        ended_id = client.session.session_id
+        with pytest.raises(UnknownOutcomeError, match="no message"):
+            await call_alone(client, wrong)
+        assert await client.apply(b"y") == b"did y"
+        assert client.session.session_id != ended_id
 
 
 async def test_a_refused_command_ends_the_session_with_the_nodes_words(memory_cluster):
@@ -367,9 +368,8 @@ async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memo
         with pytest.raises(UnknownOutcomeError, match="not to my taste"):
             await call_alone(client, call)
         assert cluster.recorder.commands == [b"first"]
-        with pytest.raises(UnknownOutcomeError, match="sequence 1 was refused after a failure"):
-            await call_alone(client, alone(b"second"))
-        assert cluster.recorder.commands == [b"first"]
+        assert await call_alone(client, alone(b"second")) == b"did second"
+        assert cluster.recorder.commands == [b"first", b"second"]
 
 
 async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_cluster):
@@ -600,7 +600,7 @@ async def test_the_time_allowed_is_for_each_slice(monkeypatch, how):
             return await client.apply(b"x")
         return [part async for part in client.slices(b"x")]
 
-    monkeypatch.setattr(client.session, "require_open", lambda: None)
+    monkeypatch.setattr(client.session, "until_open", AsyncMock())
     monkeypatch.setattr(client.session.driver, "add", lambda _command, ticket: listeners.append(ticket.heard))
     task = asyncio.create_task(consume())
     await loop.passes(1)

@@ -6,7 +6,6 @@ import asyncio
 import inspect
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from decimal import Decimal
 
 import pytest
 from library_nodes import Words
@@ -66,13 +65,6 @@ async def test_a_query_that_fails_is_reported_at_once(single, caplog):
     assert "Echo.query failed" in caplog.text
 
 
-async def test_a_client_that_is_not_open_says_so():
-    client = Client(SOMEWHERE)
-    for call in (client.apply, client.submit, client.query):
-        with pytest.raises(RefusedError, match="the client is not open; use it with `async with`"):
-            await call(b"x")
-
-
 async def test_a_client_belongs_to_one_event_loop(single):
     async with single.make("a", Echo()) as node, node.client() as client:
         assert await client.apply(b"x") == b"x"
@@ -89,12 +81,12 @@ async def test_who_finds_no_leader_hears_why(single):
         await Client(SOMEWHERE, timeout_s=0.1).open()
 
 
-async def test_prices_are_strings():
+async def test_prices_are_no_floats():
     client = ExchangeClient(SOMEWHERE)
-    with pytest.raises(TypeError, match=r"price: Decimal\('1.5'\) is Decimal, not a decimal string"):
-        await client.new_order("ACME", BUY, "1", Decimal("1.5"), cl_ord_id=1)
-    with pytest.raises(TypeError, match=r"quantity: 1 is int"):
-        await ExchangeReader(SOMEWHERE).quote("ACME", BUY, 1)
+    with pytest.raises(TypeError, match=r"price: 1\.5 is float, not a decimal string"):
+        await client.new_order("ACME", BUY, "1", 1.5, cl_ord_id=1)
+    with pytest.raises(TypeError, match=r"quantity: True is bool"):
+        await ExchangeReader(SOMEWHERE).quote("ACME", BUY, quantity=True)
 
 
 @pytest.mark.parametrize("time_in_force", [IOC, FOK, DAY])
@@ -155,9 +147,9 @@ async def test_a_script_needs_no_event_loop(single):
             assert client.apply(b'"x"') == b"+3"
             assert client.submit(b'"x"').result() == b"+4"
             assert list(client.slices(b'"x"')) == [b"+5"]
-        with pytest.raises(RefusedError, match="the client is not open; use it with `with`"):
+        with pytest.raises(RefusedError, match="it was closed"):
             client.apply(b"x")
-        with pytest.raises(RefusedError, match="a client opens only once"):
+        with pytest.raises(RefusedError, match="it was closed"):
             client.open()
 
     async with single.make("a"):

@@ -24,8 +24,9 @@ class ScriptedSession:
 
     def __init__(self):
         self.batches = []
+        self.is_open = True
 
-    def require_open(self):
+    def begin_call(self):
         pass
 
     async def submit_when_ready(self, prepare):
@@ -357,9 +358,6 @@ async def test_a_session_that_has_ended_tells_every_caller(exchange_cluster):
         calls = (client.cancel(number) for number in range(10))
         found = await asyncio.gather(*calls, return_exceptions=True)
         assert {type(error) for error in found} == {SessionExpiredError}
-
-    with pytest.raises(RefusedError, match="the client is not open"):
-        await ExchangeClient(NOWHERE).cancel(1)
 
 
 async def test_threads_share_the_synchronous_client(exchange_cluster):

@@ -2,7 +2,8 @@
 
 Rules of this file.  Nothing waits for a thread that cannot run: a forked child does not have the client's thread, and
 Python stops it when the program ends.  No cleanup waits inside the garbage collector, which may have interrupted
-gRPC or a client while that holds a lock.
+gRPC or a client while that holds a lock.  A client that has not been used has no thread, event loop or connection, so
+each forked child can use it.
 """
 
 # ruff: noqa: SLF001 - a client may use the thread of another one
@@ -15,12 +16,13 @@ import sys
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, closing
+from contextlib import AbstractAsyncContextManager, closing, nullcontext
 from functools import wraps
 from types import TracebackType
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
+from typing import Any, ClassVar, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from matchengine.errors import RefusedError
+from matchengine.replication.client.opening import Opening
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.util import interruptible
 from matchengine.util.collector import is_collecting, watch_collector
@@ -37,8 +39,12 @@ class BlockingClient(Generic[X]):
     """The base class of blocking clients: an asynchronous ``client``, and the thread that it lives on while it is open.
 
     For a blocking version of your own client, derive a class and make its methods with :meth:`calling` and
-    :meth:`iterating`.  The ``client`` must work with ``async with``, and must not be open yet.
+    :meth:`iterating`.  The ``client`` must work with ``async with``, and must not be open yet.  It is entered by
+    :meth:`open` or by the first call, and again by the next one if that has failed.
     """
+
+    #: Whether the calls of ``client`` connect it themselves, which they do within their own timeout.
+    _connects_itself: ClassVar[bool] = False
 
     def __init__(self, client: X) -> None:
         self._client = client
@@ -50,6 +56,11 @@ class BlockingClient(Generic[X]):
         self._owner: BlockingClient[Any] = self
         #: The process in which it was opened.  A forked child has the client, but not its thread.
         self._process = 0
+        self._entering = Opening(self._enter)
+        #: How many threads are inside :meth:`open`.
+        self._openers = 0
+        self._has_had_calls = False
+        self._is_closed = False
 
     @staticmethod
     def calling(
@@ -77,44 +88,67 @@ class BlockingClient(Generic[X]):
         return call
 
     def open(self) -> None:
-        """Connect to the cluster.  A client opens only once: raises RefusedError after a close or a failed open."""
-        if self._loop is not None or self._owner is not self:
+        """Connect now, instead of at the first call.  You may repeat it after a failure, but not after a close."""
+        if self._owner is not self:
             return
-        if self._thread is not None:
-            raise RefusedError("the client was open before, and a client opens only once; make a new one")
-        require_grpc_threads()
-        watch_collector()
-        self._process = os.getpid()
-        made = interruptible.InterruptibleFuture[asyncio.AbstractEventLoop]()
-        self._thread = threading.Thread(target=_run_loop, args=(made,), name="matchengine-sync", daemon=True)
-        self._thread.start()
-        self._loop = made.result()
+        self._require_own_process()
+        with self._giving:
+            self._openers += 1
         try:
-            self.run(self._client.__aenter__())
-        except BaseException:
-            self._end_loop()
-            raise
+            self._run(self._open())
+        finally:
+            with self._giving:
+                self._openers -= 1
+                is_needed = self._entering.has_succeeded or self._has_had_calls or self._openers > 0
+                # A program need not close a client that it could not open.
+                if not is_needed and (loop := self._loop) is not None:
+                    self._loop = None
+                    _end_loop(loop, self._thread)
+                    self._process = 0
+
+    async def _enter(self) -> None:
+        await self._client.__aenter__()
+
+    async def _open(self) -> None:
+        # Not a shared attempt for a client that connects itself: each thread has its own timeout then.
+        if self._connects_itself:
+            await self._enter()
+            self._entering.has_succeeded = True
+        else:
+            await self._entering.wait()
+
+    async def _leave(self) -> None:
+        if self._connects_itself or self._entering.has_succeeded:
+            await self._client.__aexit__(None, None, None)
 
     def close(self) -> None:
-        """Close the session and the connections, and stop the thread.  Does nothing in a forked child process.
+        """Close the session and the connections for good, and stop the thread.  A forked child leaves its parent's.
 
         Called by the garbage collector or on the client's own thread, it returns at once, and the client closes soon.
         """
-        loop = self._loop
-        if loop is None or not self._has_thread():
+        self._is_closed = True
+        if self._is_inherited() or sys.is_finalizing():
+            return
+        # With the lock, it waits for a thread that a first call is starting.
+        with self._giving if self._may_wait() else nullcontext():
+            loop = self._loop
+        if loop is None:
             return
         if not self._may_wait():
             self._loop = None
             interruptible.run_on(loop, self._close_unattended())
             return
         try:
-            self.run(_leave(self._client))
+            self._run(self._leave())
         finally:
-            self._end_loop()
+            with self._giving:
+                loop, self._loop = self._loop, None
+            if loop is not None:  # otherwise another close() ends it
+                _end_loop(loop, self._thread)
 
     async def _close_unattended(self) -> None:
         try:
-            await _leave(self._client)
+            await self._leave()
         finally:
             loop = asyncio.get_running_loop()
             with self._giving:  # after any work that another thread is giving, so that this is cancelled too
@@ -147,12 +181,24 @@ class BlockingClient(Generic[X]):
         if loop is None or not self._has_thread():
             work.close()
         elif self._may_wait():
-            self.run(work)
+            self._run(work)
         else:
             interruptible.run_on(loop, work)
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the client's thread and return its result.  Ctrl-C cancels it."""
+        owner = self._owner
+        owner._has_had_calls = True
+        if owner._connects_itself or owner._entering.has_succeeded:
+            return self._run(work)
+        try:
+            self._run(owner._entering.wait())
+        except BaseException:
+            work.close()
+            raise
+        return self._run(work)
+
+    def _run(self, work: Coroutine[Any, Any, T]) -> T:
         if threading.current_thread() is self._owner._thread:
             work.close()
             raise RefusedError("cannot block on the client's own thread, for example in a callback of submit()")
@@ -163,18 +209,40 @@ class BlockingClient(Generic[X]):
             future.cancel()
 
     def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
-        """Begin ``work`` on the client's thread."""
-        if self._is_inherited():
+        """Begin ``work`` on the client's thread, and start the thread if there is none."""
+        try:
+            self._require_own_process()
+        except RefusedError:
             work.close()
-            raise RefusedError("the client was opened before this process was forked; open clients only after the fork")
-        if sys.is_finalizing():
-            work.close()
-            raise RefusedError("the program is ending, and Python has stopped the client's thread")
+            raise
         with self._giving:
-            if (loop := self._owner._loop) is None:
+            try:
+                loop = self._owner._loop or self._owner._start_thread()
+            except BaseException:
                 work.close()
-                raise RefusedError("the client is not open; use it with `with`, or call its open() first")
+                raise
             return interruptible.run_on(loop, work)
+
+    def _require_own_process(self) -> None:
+        if self._is_inherited():
+            raise RefusedError(
+                "the client was opened before this process was forked; use a client only after the fork, and do not "
+                "open it before"
+            )
+        if sys.is_finalizing():
+            raise RefusedError("the program is ending, and Python has stopped the client's thread")
+
+    def _start_thread(self) -> asyncio.AbstractEventLoop:
+        if self._is_closed:
+            raise RefusedError("the client is not open any more, because it was closed; make a new one")
+        require_grpc_threads()
+        watch_collector()
+        self._process = os.getpid()
+        made = interruptible.InterruptibleFuture[asyncio.AbstractEventLoop]()
+        self._thread = threading.Thread(target=_run_loop, args=(made,), name="matchengine-sync", daemon=True)
+        self._thread.start()
+        self._loop = made.result()
+        return self._loop
 
     def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
         """The elements, each of which is waited for when it is asked for."""
@@ -198,15 +266,12 @@ class BlockingClient(Generic[X]):
         finally:
             self._clean_up(end())
 
-    def _end_loop(self) -> None:
-        with self._giving:
-            loop, thread, self._loop = self._loop, self._thread, None
-        if loop is None:
-            return  # another close() ends the loop
-        assert thread is not None
-        interruptible.run_on(loop, _cancel_others()).result()
-        loop.call_soon_threadsafe(loop.stop)
-        interruptible.join(thread)
+
+def _end_loop(loop: asyncio.AbstractEventLoop, thread: threading.Thread | None) -> None:
+    assert thread is not None
+    interruptible.run_on(loop, _cancel_others()).result()
+    loop.call_soon_threadsafe(loop.stop)
+    interruptible.join(thread)
 
 
 def _run_loop(made: Future[asyncio.AbstractEventLoop]) -> None:
@@ -225,10 +290,6 @@ def _run_loop(made: Future[asyncio.AbstractEventLoop]) -> None:
         keep_real_time(loop)
         made.set_result(loop)
         loop.run_forever()
-
-
-async def _leave(client: AbstractAsyncContextManager[Any]) -> None:
-    await client.__aexit__(None, None, None)
 
 
 async def _next(elements: AsyncGenerator[T]) -> list[T]:

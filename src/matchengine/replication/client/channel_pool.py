@@ -260,12 +260,14 @@ class Channels:
         if self._next_probes is not None:
             self._next_probes.cancel()
             self._next_probes = None
-        for channel, check in [*self._checks.items()]:
-            await check.close()
-            await channel.close()
+        # A call that begins meanwhile must not get a channel that is being closed.
+        closing = [*self._checks.items()]
         self._channels.clear()
         self._by_name.clear()
         self._checks.clear()
+        for channel, check in closing:
+            await check.close()
+            await channel.close()
 
 
 def _call_if_alive(reference: weakref.WeakMethod[Callable[[], None]]) -> None:

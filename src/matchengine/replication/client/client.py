@@ -95,7 +95,9 @@ class _Bytes:
 class Client(SessionClient[bytes, bytes]):
     """A client that sends commands as bytes to a cluster that replicates any state machine.
 
-    Use it with ``async with``, in one event loop.  Each command takes effect exactly once, even across failovers.
+    Use it in one event loop.  It connects at its first call, or at once with ``async with``.  Each command takes effect
+    exactly once, even across failovers.  If the session ends, the commands in flight fail and are not resent.  The next
+    command opens a new session, unless an operator has closed the old one.
 
     ``addresses`` lists one or more nodes, as ``"host:port,host:port"`` or a sequence; any one is enough to find the
     leader.  ``name`` labels the session, and ``timeout_s`` limits how long a call waits.  Concurrent commands travel
@@ -122,6 +124,7 @@ class Client(SessionClient[bytes, bytes]):
         reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
         self._queries = GatheredQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
+        self.session.is_self_renewing = True
 
     async def open(self) -> None:
         """Find the leader and open a session.  With a viewer's certificate, the client has no session and only reads.
@@ -167,7 +170,7 @@ class Client(SessionClient[bytes, bytes]):
         if request_id is not None:
             return await self._apply_with_id(command, request_id)
         self.check(command)
-        self.session.require_open()
+        self.session.begin_call()
         call = self._commands.add(command, self.timeout_s)
         try:
             return await call.future
@@ -177,14 +180,22 @@ class Client(SessionClient[bytes, bytes]):
     async def _apply_with_id(self, command: bytes, request_id: str, normal_form: bytes = b"") -> bytes:
         self.check(command)
         check_request_id(request_id)
-        self.session.require_open()
+        clock = asyncio.get_running_loop().time
+        deadline_s = clock() + self.timeout_s
+        if not self.session.is_open:
+            try:
+                async with asyncio.timeout_at(deadline_s):
+                    await self.session.until_open()
+            except TimeoutError:
+                raise self._no_answer(is_sent=False) from None
+        self.session.begin_call()
         request = pb.ExecuteRequest(command=command, request_id=request_id, normal_form=normal_form)
 
         async def attempt() -> bytes:
             async with self._id_window:
                 return await self._id_calls.execute(request)
 
-        return await until_answered(attempt, self.timeout_s, has_id=True)
+        return await until_answered(attempt, deadline_s - clock(), has_id=True)
 
     async def _execute(self, make_request: Callable[[], pb.ExecuteRequest]) -> pb.ExecuteResponse:
         async def execute(leader: str) -> pb.ExecuteResponse:
@@ -200,7 +211,7 @@ class Client(SessionClient[bytes, bytes]):
     async def _submit(
         self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
     ) -> asyncio.Future[bytes]:
-        self.session.require_open()
+        self.session.begin_call()
         if self._commands.has_waiting:
             return await self._commands.submit(command, heard, keeps=keeps, timeout_s=timeout_s)
         return await super()._submit(command, heard, keeps=keeps, timeout_s=timeout_s)
@@ -210,7 +221,7 @@ class Client(SessionClient[bytes, bytes]):
 
         Raises RefusedError if the machine cannot answer, and NoLeaderError if no node responds within ``timeout_s``.
         """
-        self.session.require_open()
+        self.session.begin_call()
         return await self._queries.ask(request, self.timeout_s)
 
     async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
@@ -219,7 +230,7 @@ class Client(SessionClient[bytes, bytes]):
         Intermediate answers may be skipped, but an older answer never follows a newer one.  Raises the same errors as
         :meth:`query`, and StoppedError when the client is closed.
         """
-        self.session.require_open()
+        self.session.begin_call()
         # Unlike a query, it does not wait for a node that seems busy: the watch may have just left it for hanging.
         reads = ReadsInTurn(self.nodes, self.timeout_s)
         async with aclosing(self._watches.watch(request, reads, lambda: self.session.leader)) as answers:
@@ -271,7 +282,8 @@ class MachineClient(Generic[C, R]):
     async def renew_session(self) -> None:
         """Continue with a new session if the present one has ended with SessionExpiredError; otherwise do nothing.
 
-        It returns at once, and the next command waits for the session.  Commands that have failed are not sent again.
+        The next command does this by itself, unless an operator has closed the session.  The method returns at once,
+        and the next command waits for the session.  Commands that have failed are not sent again.
         """
         self._client.session.renew()
 

@@ -13,6 +13,7 @@ import math
 import os
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Sequence
+from functools import cached_property
 from hashlib import blake2b
 from typing import Any, Final, TypeAlias
 
@@ -69,7 +70,6 @@ class KnownNodes:
         #: Whether each is current.  One that was not given and has never answered may be out of reach, and is left out.
         self._nonvoters: dict[str, bool] = {}
         self._failed = set[str]()
-        self._salt = os.urandom(blake2b.SALT_SIZE)
         self._jobs: dict[tuple[_Job, str], asyncio.Task[Any]] = {}
         self._due_s = -math.inf
 
@@ -135,6 +135,11 @@ class KnownNodes:
         if preferred := self._preferred(key, failed | distant):
             return address != preferred
         return address in self._nonvoters or address in distant
+
+    @cached_property
+    def _salt(self) -> bytes:
+        """Drawn at the first use, or all workers that inherit one unused client would prefer the same non-voter."""
+        return os.urandom(blake2b.SALT_SIZE)
 
     def _preferred(self, key: int, without: Container[str]) -> str:
         """Rendezvous hashing: keys spread evenly, and a non-voter that comes or goes moves only its own share."""

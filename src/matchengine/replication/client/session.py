@@ -3,6 +3,9 @@
 Commands wait in a queue in the order of their sequences and are written to a stream to the leader.  Answers arrive in
 the same order and remove them.  After the stream has broken, the remaining commands are sent to the next leader, with
 the same sequences.
+
+Rule of this file.  No command gets a sequence before the first session is open.  So a call that gives up meanwhile has
+no effect, and an opening that has failed can begin anew.
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import cancellation_check, no_leader
+from matchengine.replication.client.opening import Opening
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 
@@ -139,7 +143,7 @@ class ClientSession(Generic[C, A]):
     """One session of a cluster; ``window`` commands, or batches of them, may be unanswered.
 
     ``watch``, if set, is called after every command written and every answer received.  ``new_stream`` opens a stream
-    to the node at an address.
+    to the node at an address.  The first command opens the session, unless :meth:`open` has done so.
     """
 
     def __init__(
@@ -150,19 +154,22 @@ class ClientSession(Generic[C, A]):
         name: str,
         window: int,
         new_stream: NewStream,
+        timeout_s: float = TIMEOUT_S,
     ) -> None:
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
         self.watch: Callable[[], None] | None = None
         #: Whether the next command opens a new session after this one has ended.  No command moves to the new session.
         self.is_self_renewing = False
+        #: The owner's last step of the opening.  It limits its own time, and no command is sent until it has succeeded.
+        self.before_commands: Callable[[], Awaitable[None]] | None = None
         #: Why the last stream could not be opened, if that takes time.
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream
         #: The calls that wait for a leader, and the commands that must not overtake them.
         self._waiting_in_line = 0
-        self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
+        self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
             nodes.given, self._calls, self, nodes.members, wire.command_bytes
         )
@@ -170,10 +177,14 @@ class ClientSession(Generic[C, A]):
         self._room = asyncio.Semaphore(window)
         self._unary_call: asyncio.Task[None] | None = None
         self._failure: MatchEngineError | None = None
-        #: Held by the one that opens it: another one, who asks meanwhile, would begin anew.
-        self._opening = asyncio.Lock()
+        self._opening = Opening(self._open)
+        #: Done when the opening has a stream.
         self._opened: asyncio.Future[None] | None = None
-        #: The event loop in which it was opened.
+        #: Whether the opening has its session, and only asks the leader its last questions.
+        self._is_meeting = False
+        self._has_had_calls = False
+        self._is_closed = False
+        #: The event loop in which it was first used.
         self._loop: asyncio.AbstractEventLoop | None = None
         #: Set while there is a leader to send to, and when there will be none any more.
         self._has_leader = asyncio.Event()
@@ -205,51 +216,101 @@ class ClientSession(Generic[C, A]):
         """The id that the cluster gave, or 0 before the session is open."""
         return self.driver.commands.session_id
 
+    @property
+    def is_open(self) -> bool:
+        """Whether the opening has succeeded.  The session may have ended since."""
+        return self._opening.has_succeeded
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether it is open, or has a caller for whom it keeps trying to open."""
+        return self.is_open or self._has_had_calls or self._opening.has_waiters
+
     async def open(self, timeout_s: float) -> None:
         """Find the leader and open the session, if it is not open yet.
 
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
         require_grpc_threads()
-        if self._loop is not None:
-            self.require_open()
-        async with self._opening:
-            await self._open(timeout_s)
+        self._require_usable()
+        self._calls.timeout_s = timeout_s
+        try:
+            is_open = await self._opens_within(timeout_s)
+        finally:
+            # A program need not close a client that it could not open.
+            if not self.is_needed:
+                await self._opening.abandon()
+        if not is_open:
+            raise await self._why_not_open(timeout_s)
 
-    async def _open(self, timeout_s: float) -> None:
-        if self.session_id and self._failure is not None:
-            raise self._failure
-        if self.session_id and not self.driver.is_over:
-            return
-        self._failure, self._calls.timeout_s = None, timeout_s
-        self._loop = asyncio.get_running_loop()
-        self._opened = self._loop.create_future()
-        deadline_s = self._loop.time() + timeout_s
-        turn = _turns.setdefault((self._loop, self._nodes.given), asyncio.Semaphore(_MAX_OPENING))
+    async def _opens_within(self, timeout_s: float) -> bool:
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self._opening.wait()
+                self._renew_or_raise()
+                if not self.session_id:
+                    await self._until_connected()
+        except TimeoutError:
+            if not self._is_meeting:
+                return False
+            await self._opening.wait()  # the last questions limit their own time
+        return True
+
+    async def _why_not_open(self, timeout_s: float) -> NoLeaderError:
+        if self.session_id:
+            text = f"no stream to the leader at {self.leader} within {timeout_s:g} s: {self.stream_failure}"
+            return NoLeaderError(text)
+        if self.leader:
+            why = self._calls.open_failure or "it hangs, or a machine is overloaded"
+            return NoLeaderError(f"the leader at {self.leader} has not opened a session within {timeout_s:g} s: {why}")
+        return await no_leader(self._nodes.given, self._nodes.channels, timeout_s)
+
+    async def _open(self) -> None:
+        """One attempt of the opening.  It waits for a leader without a limit, because each caller has its own."""
+        self._require_usable()
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + self._calls.timeout_s
+        turn = _turns.setdefault((loop, self._nodes.given), asyncio.Semaphore(_MAX_OPENING))
         try:
             with waiting(self._nodes.given, self._nodes.channels.cluster):
-                async with asyncio.timeout_at(deadline_s), turn:
-                    self.driver.begin()
+                async with turn:
+                    self._opened = loop.create_future()
+                    # The session of an attempt that has failed may have expired since.
+                    self._calls.replaced_id = self.session_id or self._calls.replaced_id
+                    self._begin_anew()
                     await self._opened
-                left_s = max(deadline_s - self._loop.time(), ATTEMPT_S)
+                self._is_meeting = True
+                left_s = max(deadline_s - loop.time(), ATTEMPT_S)
                 await self.ask_leader(lambda leader: self._nodes.meet(leader, left_s))
-        except WrongClusterError as error:
-            self._end(error)
-            await self.close()
-            raise
-        except TimeoutError:
+            if self.before_commands is not None:
+                await self.before_commands()
+        except WrongClusterError:
             self._stop()
-            if self.session_id:
-                text = f"no stream to the leader at {self.leader} within {timeout_s:g} s: {self.stream_failure}"
-                raise NoLeaderError(text) from None
-            if self.leader:
-                why = self._calls.open_failure or "it hangs, or a machine is overloaded"
-                text = f"the leader at {self.leader} has not opened a session within {timeout_s:g} s: {why}"
-                raise NoLeaderError(text) from None
-            raise await no_leader(self._nodes.given, self._nodes.channels, timeout_s) from None
+            await self._close_unused_sessions()
+            raise
         except BaseException:
             self._stop()
             raise
+        finally:
+            self._is_meeting = False
+
+    async def _close_unused_sessions(self) -> None:
+        self.driver.commands = CommandQueue()
+        self._calls.replaced_id = 0
+        await self._calls.close_sessions(self.leader)
+
+    async def release(self) -> None:
+        """After a failed :meth:`open`, give up the connections and the event loop, unless other callers need them."""
+        if not self.is_needed:
+            await self._close_unused_sessions()
+        if not self.is_needed:  # a call may have come meanwhile
+            self._loop = None
+            await self._nodes.close()
+
+    async def until_open(self) -> None:
+        """Begin a call that needs the session, and wait for the opening; raises the error with which that fails."""
+        self.begin_call()
+        await self._opening.wait()
 
     async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
         """Return the result of ``ask`` for the leader's address, or for its successor's if the leader hangs.
@@ -270,9 +331,10 @@ class ClientSession(Generic[C, A]):
 
         The call takes no sequence, so others may overtake it.  Raises the errors of gRPC and of :meth:`submit`.
         """
-        self.require_open()
         check_cancelled = cancellation_check()
+        await self.until_open()
         async with self._room:
+            self._renew_or_raise()
             await self._until_connected()
             leader = self.leader
             try:
@@ -291,8 +353,9 @@ class ClientSession(Generic[C, A]):
     def renew(self) -> None:
         """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
-        if isinstance(self._failure, SessionExpiredError) or was_renewal_refused:
-            self.require_open()
+        has_ended = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
+        if self.is_open and has_ended:
+            self.begin_call()
             self._begin_anew()
 
     def _begin_anew(self) -> None:
@@ -319,15 +382,24 @@ class ClientSession(Generic[C, A]):
 
     def forgo(self, reason: MatchEngineError) -> None:
         """Count as open without a session at the cluster; each command raises ``reason``."""
-        self._loop = self._loop or asyncio.get_running_loop()
+        self._require_usable()
+        self._opening.has_succeeded = True
         self.driver.end(reason)
 
-    def require_open(self) -> None:
-        """Raise RefusedError for a client that was never opened, or that belongs to another event loop."""
-        if self._loop is None:
-            raise RefusedError("the client is not open; use it with `async with`, or await its open() first")
-        if self._loop is not asyncio.get_running_loop():
-            raise RefusedError("the client was opened in another event loop; make a new one in each asyncio.run()")
+    def begin_call(self) -> None:
+        """Note a call of the client.  Raises RefusedError in another event loop, and StoppedError after the close."""
+        self._require_usable()
+        self._has_had_calls = True
+
+    def _require_usable(self) -> None:
+        loop = asyncio.get_running_loop()
+        if self._loop is not loop:
+            require_grpc_threads()
+            if self._loop is not None:
+                raise RefusedError("the client was opened in another event loop; make a new one in each asyncio.run()")
+            self._loop = loop
+        if self._is_closed:
+            raise StoppedError("the client was closed")
 
     async def submit(
         self, command: C, heard: Callable[[Any], None] | None = None, *, keeps: bool = True
@@ -370,7 +442,7 @@ class ClientSession(Generic[C, A]):
             self._room.release()
 
     async def _take_room(self) -> None:
-        self.require_open()
+        await self.until_open()
         await self._room.acquire()
         try:
             self._renew_or_raise()
@@ -383,7 +455,7 @@ class ClientSession(Generic[C, A]):
 
         A queued command cannot be taken back, so ``prepare`` leaves out what was given up meanwhile, or returns None.
         """
-        self.require_open()
+        await self.until_open()
         await self._room.acquire()
         prepared = None
         try:
@@ -477,9 +549,10 @@ class ClientSession(Generic[C, A]):
 
     async def close(self) -> None:
         """End the session at the cluster, within the timeout; commands in flight fail with StoppedError."""
-        if self.streams:  # it was open, even if it has no id during a renewal
-            self.driver.end(StoppedError("the client was closed"))
-            await self._calls.close()
+        self._is_closed = True
+        self.driver.end(StoppedError("the client was closed"))
+        await self._opening.abandon()
+        await self._calls.close()
         await self._calls.close_sessions(self.leader)
 
     # --- SessionOwner ----------------------------------------------------------------------

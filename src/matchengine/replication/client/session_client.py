@@ -24,10 +24,10 @@ A = TypeVar("A")
 class SessionClient(Generic[C, A]):
     """The base class of clients that have a session.
 
-    Use it with ``async with``, or call :meth:`open` and :meth:`close`.  ``addresses`` is ``"host:port,…"`` or a
-    sequence; one reachable node is enough.  ``window`` limits the commands in flight.  ``timeout_s`` limits how long a
-    call waits for a response, or for its next slice.  ``tls`` is the directory of a certificate
-    (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.
+    It connects at its first call, or at once with ``async with`` or :meth:`open`, and again after a failure.
+    ``addresses`` is ``"host:port,…"`` or a sequence; one reachable node is enough.  ``window`` limits the commands in
+    flight.  ``timeout_s`` limits how long a call waits for a response, or for its next slice.  ``tls`` is the directory
+    of a certificate (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.
     """
 
     def __init__(
@@ -46,17 +46,19 @@ class SessionClient(Generic[C, A]):
         self.timeout_s = timeout_s
         self.channels = Channels(tls, cluster=cluster)
         self.nodes = KnownNodes(self.addresses, self.channels)
-        self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
+        self.session = ClientSession(
+            wire, self.nodes, name=name, window=window, new_stream=new_stream, timeout_s=timeout_s
+        )
 
     async def open(self) -> None:
-        """Find the leader and open the session.
+        """Find the leader and open the session now, instead of at the first call.  You may repeat it after a failure.
 
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
         await self.session.open(self.timeout_s)
 
     async def close(self) -> None:
-        """Close the session and the connections.  Commands in flight fail with StoppedError."""
+        """Close the session and the connections for good.  Commands in flight or later raise StoppedError."""
         try:
             await self.session.close()
         finally:
@@ -66,7 +68,7 @@ class SessionClient(Generic[C, A]):
         try:
             await self.open()
         except BaseException:
-            await self.close()
+            await self.session.release()
             raise
         return self
 
@@ -81,7 +83,12 @@ class SessionClient(Generic[C, A]):
     async def submit(self, command: C) -> asyncio.Future[A]:
         """Wait for room in the window, queue one command, and return a future for its response."""
         self.check(command)
-        return await self._submit(command, None, keeps=True)
+        # Room in the window comes with the responses, but the first session may never come.
+        timeout_s = None if self.session.is_open else self.timeout_s
+        try:
+            return await self._submit(command, None, keeps=True, timeout_s=timeout_s)
+        except TimeoutError:
+            raise self._no_answer(is_sent=False) from None
 
     async def _submit(
         self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
@@ -139,6 +146,8 @@ class SessionClient(Generic[C, A]):
         """The error for a timeout; ``hint`` says what may become of a command that was sent."""
         outcome = hint if is_sent else "the command was not sent, and has no effect"
         text = f"no answer within {self.timeout_s:g} s; {outcome}"
+        if not self.session.is_open:
+            text += f"; no session was opened through {', '.join(self.addresses)}"
         if expired := self.channels.expired():
             text += f"; {expired}"
         return UnknownOutcomeError(text) if is_sent else NotSentError(text)

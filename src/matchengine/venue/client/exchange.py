@@ -31,7 +31,7 @@ from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES, 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
-from matchengine.venue.client.arguments import OrderTerms, decimal_text, set_client_id, whole_number
+from matchengine.venue.client.arguments import DecimalValue, OrderTerms, decimal_text, set_client_id, whole_number
 from matchengine.venue.client.batch_checks import check_batch, check_commands, check_recv_window
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
@@ -68,9 +68,11 @@ _CHOICES_ARE_NOT_KEPT: Final = (
 class ExchangeClient(FuturesClient):
     """A client that sends orders and administrative commands to an exchange, for any number of accounts.
 
-    Use it with ``async with``.  Most methods take prices and quantities as decimal strings.  Concurrent calls share log
-    entries, so one client for many coroutines is much faster than a client for each.  :meth:`submit`, :meth:`apply` and
-    :meth:`slices` instead send one batch unchanged, which must fit in a log entry.
+    It connects at its first call, or at once with ``async with``, and again after a failure.
+
+    Most methods take prices and quantities as decimal strings.  Concurrent calls share log entries, so one client for
+    many coroutines is much faster than a client for each.  :meth:`submit`, :meth:`apply` and :meth:`slices` instead
+    send one batch unchanged, which must fit in a log entry.
 
     A rejected order is a report, not an exception.  A call that waits ``timeout_s`` without a response raises
     UnknownOutcomeError, and its command may still take effect once, unless the error is a NotSentError.  If the session
@@ -142,16 +144,18 @@ class ExchangeClient(FuturesClient):
             self._send_gathered, max_room=MAX_GATHERED, max_in_flight=window, is_blocked=self._sending.locked
         )
         self.session.is_self_renewing = True
+        if recv_window_s is not None:
+            self.session.before_commands = self._learn_leader_clock
 
     async def open(self) -> None:
-        """Find the leader and open the session.
+        """Find the leader and open the session now, instead of at the first call.  You may repeat it after a failure.
 
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError, and RefusedError for a
         ``recv_window_s`` that the cluster cannot enforce.
         """
         await super().open()
-        if self._recv_window_s is None:
-            return
+
+    async def _learn_leader_clock(self) -> None:
         if await self._leader_status(self.timeout_s) is None:
             raise NoLeaderError(f"recv_window_s: the leader at {self.session.leader} has not told its time")
         if not self._wire.leader_clock.is_known:
@@ -302,7 +306,7 @@ class ExchangeClient(FuturesClient):
             most = MAX_GATHERED
         try:
             for start in range(0, len(commands), most):
-                self.session.require_open()
+                self.session.begin_call()
                 caller: Caller[pb.Report] = Caller(commands[start : start + most], window, self.timeout_s, start)
                 self._gathering.add(caller)
                 reports += await caller.future
@@ -319,7 +323,7 @@ class ExchangeClient(FuturesClient):
     async def _send_once(
         self, commands: Sequence[pb.Command], window: Window | None, request_id: str
     ) -> list[pb.Report]:
-        self.session.require_open()
+        self.session.begin_call()
         caller = CallerWithId(commands, window, self.timeout_s, request_id, self.channels.identity())
         self._gathering.add(caller)
         try:
@@ -333,8 +337,8 @@ class ExchangeClient(FuturesClient):
         self,
         symbol: str,
         side: pb.Side,
-        quantity: str,
-        price: str,
+        quantity: DecimalValue,
+        price: DecimalValue,
         *,
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce = GTC,
@@ -367,7 +371,7 @@ class ExchangeClient(FuturesClient):
         self,
         symbol: str,
         side: pb.Side,
-        quantity: str = "",
+        quantity: DecimalValue = "",
         *,
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce | None = None,
@@ -483,7 +487,7 @@ class ExchangeClient(FuturesClient):
         self,
         symbol: str,
         cl_ord_id: int | str,
-        quantity: str,
+        quantity: DecimalValue,
         *,
         account: int | None = None,
         request_id: str | None = None,
@@ -497,15 +501,15 @@ class ExchangeClient(FuturesClient):
         self,
         symbol: str,
         cl_ord_id: int | str = 0,
-        quantity: str = "",
-        price: str = "",
+        quantity: DecimalValue = "",
+        price: DecimalValue = "",
         *,
         new_cl_ord_id: int | str = 0,
         quantity_is_leaves: bool = False,
         lose_place: bool = False,
         post_only: bool | None = None,
         self_trade: pb.SelfTrade | None = None,
-        stop_price: str = "",
+        stop_price: DecimalValue = "",
         conditions: pb.Conditions | None = None,
         account: int | None = None,
         request_id: str | None = None,
