@@ -18,6 +18,7 @@ from importlib import import_module
 from itertools import takewhile
 from operator import attrgetter
 from types import FunctionType, ModuleType
+from typing import is_typeddict
 
 from matchengine import BlockingClient, compat
 
@@ -27,6 +28,8 @@ MAX_SIGNATURE_WIDTH = 80
 #: Decorators that change how a function is called.
 SHOWN_DECORATORS = ("asynccontextmanager", "classmethod", "contextmanager", "staticmethod")
 ROLE = re.compile(r":(?:attr|class|data|func|meth|mod):`(?P<short>~?)\.?(?P<name>[\w.]+)`")
+#: An entry of the section "Attributes" of a docstring.
+ATTRIBUTE = re.compile(r"^(\w+)\n((?: +.+\n?)+)", re.MULTILINE)
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -52,8 +55,11 @@ def source_lines(module: str) -> list[str]:
 
 @cache
 def statements(module: str) -> list[ast.stmt]:
-    """The statements at the top of a module."""
-    return ast.parse("\n".join(source_lines(module))).body
+    """The statements at the top of a module, and in both branches of an ``if`` there."""
+    found: list[ast.stmt] = []
+    for node in ast.parse("\n".join(source_lines(module))).body:
+        found += [*node.body, *node.orelse] if isinstance(node, ast.If) else [node]
+    return found
 
 
 def definition(value: type | FunctionType) -> ast.ClassDef | Function:
@@ -270,6 +276,44 @@ def asynchronous_class(name: str) -> str:
     return next(full for full in others if full.endswith(f".{name}"))
 
 
+# --- keyword arguments -----------------------------------------------------------------------
+
+
+@cache
+def keyword_groups() -> dict[str, type]:
+    """The TypedDicts of the package by name.  Signatures name them, as in ``**terms: Unpack[OrderTerms]``."""
+    public_names()  # imports the modules
+    modules = [module for name, module in sys.modules.items() if name.startswith("matchengine.")]
+    values = [value for module in modules for value in vars(module).values()]
+    return {value.__name__: value for value in values if is_typeddict(value) and is_ours(value)}
+
+
+def groups_in(signature: str) -> list[str]:
+    """The names of the TypedDicts in a signature."""
+    return [word for word in dict.fromkeys(re.findall(r"\w+", signature)) if word in keyword_groups()]
+
+
+def key_lines(name: str) -> Iterator[str]:
+    """A list of the keys of a TypedDict, the inherited ones first, each with its meaning."""
+    group = keyword_groups()[name]
+    node = definition(group)
+    for base in map(code, node.bases):
+        if base != "TypedDict":
+            yield from key_lines(base)
+    # The keys that are also options of a command are described in the docstring, from which --help is made.
+    described = dict(ATTRIBUTE.findall(ast.get_docstring(node)))
+    for key in node.body:
+        if isinstance(key, ast.AnnAssign):
+            meaning = comment_above(key, group.__module__) or described.get(assigned_name(key), "")
+            yield f"- ``{assigned_name(key)}: {code(key.annotation)}``: {' '.join(meaning.split())}"
+
+
+def group_section(name: str) -> Section:
+    """The section of a TypedDict."""
+    summary = inspect.getdoc(keyword_groups()[name]).partition("\n\n")[0]
+    return Section(name, "\n".join([summary, "", *key_lines(name)]))
+
+
 # --- Markdown --------------------------------------------------------------------------------
 
 
@@ -280,12 +324,17 @@ def page_of(module: str) -> str:
 
 @cache
 def sections_of(module: str) -> dict[str, Section]:
-    """The sections of a module's page by their headings, such as ``Venue`` and ``Venue.advance``."""
+    """The sections of a module's page by their headings, such as ``Venue`` and ``Venue.advance``.
+
+    The TypedDicts that their signatures name come last.
+    """
     imported = import_module(module)
     found = {}
     for name in imported.__all__:
         section = found[name] = public_section(imported, name)
         found |= {f"{name}.{member.name}": member for member in section.members}
+    signatures = " ".join(section.signature for section in found.values())
+    found |= {name: group_section(name) for name in sorted(groups_in(signatures))}
     return found
 
 
@@ -333,6 +382,7 @@ def module_page(module: str) -> str:
             parts.append(f"```python\n{section.signature}\n```")
         if section.text:
             parts.append(markdown(section.text, module, heading))
+        parts += [markdown(f"For the keywords, see :class:`{name}`.", module) for name in groups_in(section.signature)]
     return "\n\n".join(parts) + "\n"
 
 

@@ -124,6 +124,21 @@ def test_every_public_name_and_method_is_on_the_page_of_its_module(module):
     assert re.findall(r":\w+:`|``(?<!```)(?!`)", text) == []
 
 
+def test_each_group_of_keywords_is_on_the_page_that_names_it():
+    for page in (ROOT / "docs/generated/python").glob("*.md"):
+        text = page.read_text(encoding="utf-8")
+        assert [name for name in re.findall(r"Unpack\[(\w+)\]", text) if f"\n## `{name}`\n" not in text] == []
+
+
+def test_every_keyword_has_a_meaning():
+    groups = python_pages.keyword_groups()
+    assert "ReportArguments" in groups
+    for name, group in groups.items():
+        meanings = re.findall(r"^- ``(\w+): .*?``: (.*)$", python_pages.group_section(name).text, re.MULTILINE)
+        assert [key for key, _ in meanings] == list(group.__annotations__)
+        assert without_a_sentence(meanings) == []
+
+
 def test_a_written_page_says_that_it_is_generated_and_links_from_its_own_directory():
     text = "# A\n\n[a](docs/generated/a.md#b) [c](docs/guides/c.md#d) [e](#e) [f](https://example.org/f)"
     links = "[a](#b) [c](../guides/c.md#d) [e](#e) [f](https://example.org/f)"

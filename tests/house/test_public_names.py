@@ -28,8 +28,8 @@ NOT_EXPORTED = {
     # A node turns these into a status.
     *("IdleConnectionError", "NotFoundError", "OtherClusterError", "UnsupportedError"),
     # These stay inside a gateway.
-    *("ApiError", "KeyForgottenError", "LogonRefusedError", "OutcomeLostError", "SessionLostError"),
-    "UnknownProfitError",
+    *("AboveShareError", "ApiError", "KeyForgottenError", "LogonRefusedError", "OutcomeLostError"),
+    *("SessionLostError", "UnknownProfitError"),
     # These stay inside a command.
     *("AnswerError", "ImbalanceError", "NoAnswerError", "PositionMovedError", "TargetAwayError"),
     # These are handled inside a node or a client.
