@@ -259,6 +259,16 @@ def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(source, mainten
             assert Decimal(contract(venue).last_price) == 60_000 + direction * ticks
 
 
+@pytest.mark.parametrize("kind", [Venue, LiveVenue])
+def test_the_backstop_follows_the_highest_own_taker_rate(kind, tmp_path):
+    """That account has 0.4 % - 0.3 % for its exit, and the backstop takes nine tenths of it."""
+    with kind(MARKET, *flow_of("traders", [60_000], tmp_path), brackets(4000)) as venue:
+        venue.client("one").set_fees(3, BTC, taker_fee=3000)
+        venue.advance(seconds=5)
+        venue.client("one").market_order(BTC, BUY, "50", cl_ord_id=1)
+        assert Decimal(contract(venue).last_price) == 60_054
+
+
 def test_the_backstop_stays_within_the_price_limits():
     market = MARKET.replace('tick = "1"', 'tick = "1", low_price = "59850", high_price = "60150"')
     with Venue(market, 'contracts.BTCUSDT.flow = { price = "60000", volatility = 0 }') as venue:

@@ -17,7 +17,7 @@ from matchengine.exchange.instruments import (
     Instrument,
     InstrumentTable,
 )
-from matchengine.exchange.money_codec import FundingRequest
+from matchengine.exchange.money_codec import FundingRequest, MoneyOutcome
 from matchengine.exchange.queries import (
     Asset,
     AuctionResult,
@@ -278,6 +278,8 @@ class EngineQueries:
 
     def fee_rates(self, account: int, instrument: int) -> FeeRates:
         """The account's own rates, or else the instrument's; KeyError for an unknown instrument."""
+        if market := self.futures.markets.get(instrument):
+            return FeeRates(maker=market.contract.maker_fee(account), taker=market.contract.taker_fee(account))
         assets = self.instrument_assets(instrument)
         own = self.position(account, instrument)
         return FeeRates(
@@ -324,6 +326,10 @@ class EngineQueries:
     def funding_sources(self) -> dict[str, int]:
         """The next number of each source that has used one."""
         return dict(self._treasury.funding.next_numbers)
+
+    def funding_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
+        """What a repeat of exactly this request would get, if its outcome is remembered."""
+        return self._treasury.funding.first_outcome(request)
 
     def open_withdrawals(self) -> list[FundingRequest]:
         """The reservations that are neither posted nor voided, the oldest first."""

@@ -177,9 +177,9 @@ class MarketAccess(Protocol):
         ...
 
 
-def exit_rate_of(terms: ContractTerms | futures_pb2.ContractTerms) -> int:
-    """Every account has at least the first bracket's maintenance margin, and pays the taker fee from it."""
-    return terms.brackets[0].maintenance_rate - terms.taker_fee
+def exit_rate_of(terms: ContractTerms | futures_pb2.ContractTerms, highest_own_taker_fee: int) -> int:
+    """Every account has at least the first bracket's maintenance margin, and pays its taker fee from it."""
+    return terms.brackets[0].maintenance_rate - max(terms.taker_fee, highest_own_taker_fee)
 
 
 def batches_of(commands: Sequence[CommandRecord]) -> Iterator[bytes]:
@@ -241,7 +241,7 @@ class ClusterAccess:
     async def exit_rate(self, contract: Instrument) -> int:
         """See :class:`MarketAccess`."""
         found = await self._listed(contract)
-        return exit_rate_of(found.terms)
+        return exit_rate_of(found.terms, found.highest_own_taker_fee)
 
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
         """See :class:`MarketAccess`."""

@@ -131,7 +131,8 @@ class NodeAccess:
     async def exit_rate(self, contract: Instrument) -> int:
         """See :class:`market_access.MarketAccess`."""
         await self._readable()
-        return exit_rate_of(self._engine.futures.markets[contract.number].contract.terms)
+        listed = self._engine.futures.markets[contract.number].contract
+        return exit_rate_of(listed.terms, listed.highest_own_taker_fee())
 
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
         """See :class:`market_access.MarketAccess`."""

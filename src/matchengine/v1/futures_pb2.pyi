@@ -129,7 +129,7 @@ class PastFunding(_message.Message):
     def __init__(self, time: _Optional[int] = ..., funding_rate: _Optional[str] = ..., mark_price: _Optional[str] = ...) -> None: ...
 
 class Contract(_message.Message):
-    __slots__ = ("instrument", "terms", "mark_price", "is_pinned", "last_price", "funding_rate", "next_funding_time", "open_interest", "fundings", "highest_price", "largest_position")
+    __slots__ = ("instrument", "terms", "mark_price", "is_pinned", "last_price", "funding_rate", "next_funding_time", "open_interest", "fundings", "highest_price", "largest_position", "highest_own_taker_fee")
     INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     TERMS_FIELD_NUMBER: _ClassVar[int]
     MARK_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -141,6 +141,7 @@ class Contract(_message.Message):
     FUNDINGS_FIELD_NUMBER: _ClassVar[int]
     HIGHEST_PRICE_FIELD_NUMBER: _ClassVar[int]
     LARGEST_POSITION_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_OWN_TAKER_FEE_FIELD_NUMBER: _ClassVar[int]
     instrument: _exchange_pb2.Instrument
     terms: ContractTerms
     mark_price: str
@@ -152,7 +153,8 @@ class Contract(_message.Message):
     fundings: _containers.RepeatedCompositeFieldContainer[PastFunding]
     highest_price: str
     largest_position: str
-    def __init__(self, instrument: _Optional[_Union[_exchange_pb2.Instrument, _Mapping]] = ..., terms: _Optional[_Union[ContractTerms, _Mapping]] = ..., mark_price: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., last_price: _Optional[str] = ..., funding_rate: _Optional[str] = ..., next_funding_time: _Optional[int] = ..., open_interest: _Optional[str] = ..., fundings: _Optional[_Iterable[_Union[PastFunding, _Mapping]]] = ..., highest_price: _Optional[str] = ..., largest_position: _Optional[str] = ...) -> None: ...
+    highest_own_taker_fee: int
+    def __init__(self, instrument: _Optional[_Union[_exchange_pb2.Instrument, _Mapping]] = ..., terms: _Optional[_Union[ContractTerms, _Mapping]] = ..., mark_price: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., last_price: _Optional[str] = ..., funding_rate: _Optional[str] = ..., next_funding_time: _Optional[int] = ..., open_interest: _Optional[str] = ..., fundings: _Optional[_Iterable[_Union[PastFunding, _Mapping]]] = ..., highest_price: _Optional[str] = ..., largest_position: _Optional[str] = ..., highest_own_taker_fee: _Optional[int] = ...) -> None: ...
 
 class ContractsResponse(_message.Message):
     __slots__ = ("contracts", "index", "exchange_time")

@@ -84,6 +84,11 @@ def operation(kind, value, *, instrument=0, account=0):
     return pack_batch(CommandRecord(kind, instrument=instrument, account=account, price=value).pack(), KIND_RULES)
 
 
+def own_rate(account, limit, rate, *, instrument=1):
+    """The batch that sets an account's own fee rate."""
+    return pack_batch(pack_setting(CommandType.SET_LIMIT, limit, rate, instrument, account), KIND_RULES)
+
+
 def deposit(account, units):
     return pack_funding([FundingRequest(MovementKind.DEPOSIT, "auto", account=account, asset=1, amount=units)])
 

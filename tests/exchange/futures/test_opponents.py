@@ -6,14 +6,14 @@ from fractions import Fraction
 from functools import partial
 
 import pytest
-from futures_tools import BOTH, BUY, FUND, MAKER, SELL, Desk, seeds
+from futures_tools import BOTH, BUY, FUND, MAKER, SELL, Desk, own_rate, seeds
 from implementations import ReferenceEngine, restored
 
 from matchengine.exchange import levels
 from matchengine.exchange.codec import pack_batch, pack_setting
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import CommandType, Limit, Rule, TimeInForce
+from matchengine.exchange.types import NO_OWN_RATE, CommandType, Limit, Rule, TimeInForce
 from matchengine.v1 import exchange_pb2 as pb
 
 FRIENDS = (1, 2, 3)
@@ -125,6 +125,10 @@ class Collusion:
             name = desk.engine.text_id(account, order.cl_ord_id)
             amendment = pb.ReplaceOrder(orig_text_id=name, price=price)
             desk.send(pb.Command(account=account, symbol=SYMBOLS[order.instrument - 1], replace=amendment))
+        elif roll < 0.4 and desk.engine.level >= levels.ACCOUNT_FEES:
+            limit = chance.choice((Limit.MAKER_FEE, Limit.TAKER_FEE))
+            rate = chance.choice((NO_OWN_RATE, 0, 900, 30_000, 100_000))
+            desk.execute(own_rate(account, limit, rate, instrument=SYMBOLS.index(symbol) + 1))
         else:
             side = chance.choice((BUY, SELL))
             lots = chance.choice((1, 100, 400, 1900, 9000))

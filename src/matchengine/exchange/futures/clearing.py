@@ -149,11 +149,12 @@ class Clearing:
         return with_futures(record, part)
 
     def _book_fill(self, market: Market, order: BookOrder, fill: ReportRecord) -> tuple[int, int]:
-        terms = market.contract.terms
+        contract = market.contract
+        terms = contract.terms
         # The taker's report comes first.
         is_maker = fill.trade_id == self._trade_id
         self._trade_id = fill.trade_id
-        rate = terms.maker_fee if is_maker else terms.taker_fee
+        rate = contract.maker_fee(fill.account) if is_maker else contract.taker_fee(fill.account)
         profit, fee = self._state.book_fill(order.position, fill.side, fill.last_px, fill.last_qty, rate)
         if fee:
             self._fees[terms.fee_account] = self._fees.get(terms.fee_account, 0) + fee

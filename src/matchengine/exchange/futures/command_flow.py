@@ -12,9 +12,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from matchengine.exchange.books import Books
+from matchengine.exchange.bounds import OWN_RATES
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, CommandRecord, batch_header, split_commands
 from matchengine.exchange.futures.clearing import Clearing
-from matchengine.exchange.futures.contracts import MAX_FUNDING_RATE
+from matchengine.exchange.futures.contracts import MAX_FEE, MAX_FUNDING_RATE, Contract
 from matchengine.exchange.futures.funding import pay_funding
 from matchengine.exchange.futures.liquidation import Liquidations
 from matchengine.exchange.futures.orders import Orders
@@ -159,13 +160,19 @@ class CommandFlow:
 
     def _is_operation(self, command: CommandRecord) -> bool:
         if command.type == CommandType.SET_LIMIT:
-            return command.account in self._state.wallets
+            return command.account in self._state.wallets or self._sets_own_rate(command)
         return command.type in OPERATOR_FUTURES_COMMANDS or command.instrument in self._state.markets
+
+    def _sets_own_rate(self, limit: CommandRecord) -> bool:
+        """Whether a SET_LIMIT is about an account's fee rate in a contract."""
+        return self._state.has_account_fees and limit.setting in OWN_RATES and limit.instrument in self._state.markets
 
     def _operate(self, command: CommandRecord, records: bytes) -> Iterator[None]:
         market = self._state.markets.get(command.instrument)
         reason = Reason.NONE
-        if command.type == CommandType.SET_LIMIT:
+        if command.type == CommandType.SET_LIMIT and market and self._sets_own_rate(command):
+            reason = yield from self._set_own_rate(market.contract, command, records)
+        elif command.type == CommandType.SET_LIMIT:
             yield from self._set_limit(command, records)
         elif command.type == FuturesCommand.SET_EXEMPT:
             reason = self._set_exempt(command.account, is_exempt=command.is_exempt)
@@ -189,6 +196,22 @@ class CommandFlow:
         yield from self._clearing.pass_on(records, KIND_RULES)
         if self._books.limit(command.account, Limit.BLOCKED):
             yield from self.orders.cancel_conditional(self._state.wallets[command.account].sorted_positions())
+
+    def _set_own_rate(
+        self, contract: Contract, command: CommandRecord, records: bytes
+    ) -> Generator[None, None, Reason]:
+        if command.value > MAX_FEE:
+            return Reason.INVALID_LIMIT
+        yield from self._clearing.pass_on(records, KIND_RULES)
+        kept = self._books.position(command.account, contract.number)
+        rates = (kept.maker_fee, kept.taker_fee) if kept else (None, None)
+        contract.set_own_rates(command.account, *rates)
+        wallet = self._state.wallet(command.account)
+        if rates != (None, None):
+            # The loader of a snapshot looks only for the rates of accounts that have a wallet.
+            self._state.keep_wallet(wallet)
+        self._state.note_exposure(wallet)
+        return Reason.NONE
 
     def _cancel_for_operator(self, command: CommandRecord, records: bytes) -> Iterator[None]:
         yield from self._clearing.pass_on(records, KIND_RULES)

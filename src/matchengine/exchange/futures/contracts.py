@@ -191,6 +191,9 @@ class Contract:
         self.fundings: list[PastFunding] = []
         #: The resting orders of all accounts, by side.
         self.depth: dict[int, Ladder] = {Side.BUY: Ladder(1), Side.SELL: Ladder(-1)}
+        #: By account, the rates that replace those of the terms.  The books keep them, and these are copies.
+        self._own_maker_fees: dict[int, int] = {}
+        self._own_taker_fees: dict[int, int] = {}
         self.set_terms(terms)
 
     def set_terms(self, terms: ContractTerms) -> None:
@@ -202,6 +205,26 @@ class Contract:
         for lower, higher in pairwise(terms.brackets):
             step = lower.cap * (higher.maintenance_rate - lower.maintenance_rate)
             self.exact_amounts.append(self.exact_amounts[-1] + step)
+
+    def set_own_rates(self, account: int, maker_fee: int | None, taker_fee: int | None) -> None:
+        """Take an account's own fee rates; with None, it pays the rate of the terms."""
+        for own_fees, rate in (self._own_maker_fees, maker_fee), (self._own_taker_fees, taker_fee):
+            if rate is None:
+                own_fees.pop(account, None)
+            else:
+                own_fees[account] = rate
+
+    def maker_fee(self, account: int) -> int:
+        """The rate that an account pays as a maker."""
+        return self._own_maker_fees.get(account, self.terms.maker_fee)
+
+    def taker_fee(self, account: int) -> int:
+        """The rate that an account pays as a taker."""
+        return self._own_taker_fees.get(account, self.terms.taker_fee)
+
+    def highest_own_taker_fee(self) -> int:
+        """The highest taker rate that is an account's own, or 0."""
+        return max(self._own_taker_fees.values(), default=0)
 
     def fault(self) -> Reason:
         """Why the contract cannot be listed, or NONE."""

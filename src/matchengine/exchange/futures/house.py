@@ -56,6 +56,7 @@ class ClearingHouse:
         state = self.state
         state.is_fair = level >= levels.FAIR_CONTRACTS
         state.has_profit_totals = level >= levels.PROFIT_TOTALS
+        state.has_account_fees = level >= levels.ACCOUNT_FEES
         if not state.is_fair:
             return
         for wallet in state.wallets.values():

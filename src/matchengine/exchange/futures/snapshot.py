@@ -35,6 +35,7 @@ from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_
 from matchengine.exchange.futures import checks, triggers
 from matchengine.exchange.futures.contracts import (
     KEPT_FUNDINGS,
+    MAX_FEE,
     MAX_FUNDING_RATE,
     MAX_LEVERAGE,
     Contract,
@@ -245,6 +246,15 @@ class Loader:
             wallet.isolated.add(self._listed(self._number("contract", max(wallet.isolated, default=0) + 1)).number)
         for _ in range(self._number("count of positions")):
             self._position(wallet)
+        self._own_rates(wallet.account)
+
+    def _own_rates(self, account: int) -> None:
+        for number in self._state.markets.keys() & self._books.position_instruments(account):
+            kept = self._books.position(account, number)
+            assert kept is not None
+            if max(kept.maker_fee or 0, kept.taker_fee or 0) > MAX_FEE:
+                raise ValueError(f"snapshot: futures: account {account} has a fee rate above {MAX_FEE}")
+            self._state.markets[number].contract.set_own_rates(account, kept.maker_fee, kept.taker_fee)
 
     def _position(self, wallet: Wallet) -> None:
         contract = self._listed(self._number("contract"))

@@ -42,8 +42,8 @@ def bankruptcy_price(position: Position, side: int, lots: int, *, may_self_trade
     stake = _stake(position.wallet, contract)
     if may_self_trade:
         own = _losing_orders(position.wallet, contract, OPPOSITE[side])
-        stake -= _makers_cost(contract, OPPOSITE[side], own)
-    price = _price_for_cost(contract, side, lots, stake, contract.terms.taker_fee)
+        stake -= _makers_cost(position.wallet, contract, OPPOSITE[side], own)
+    price = _price_for_cost(contract, side, lots, stake, contract.taker_fee(position.wallet.account))
     return min(max(price, 0), MAX_INT64)
 
 
@@ -62,7 +62,7 @@ def _price_for_cost(contract: Contract, side: int, lots: int, cost: int, fee_rat
 def watch_orders(state: State, wallet: Wallet) -> bool:
     """Whether an account can pay for its resting orders.  If so, alarms ring before any marks can change that."""
     margins = [
-        stake - _makers_cost(contract, side, _losing_orders(wallet, contract, side))
+        stake - _makers_cost(wallet, contract, side, _losing_orders(wallet, contract, side))
         for contract, side, stake in _quoted_sides(wallet)
     ]
     if not margins:
@@ -86,7 +86,7 @@ def unpayable_orders(state: State, wallet: Wallet) -> Iterator[BookOrder]:
     for contract, side, stake in _quoted_sides(wallet):
         losing = _losing_orders(wallet, contract, side)
         for order in state.resting(wallet, contract, side):
-            if _makers_cost(contract, side, losing) <= stake:
+            if _makers_cost(wallet, contract, side, losing) <= stake:
                 break
             losing = Sums(losing.lots - order.leaves, losing.notional - order.leaves * order.price)
             yield order
@@ -106,18 +106,18 @@ def _losing_orders(wallet: Wallet, contract: Contract, side: int) -> Sums:
     lots = 0
     notional = 0
     for ladder in wallet.ladders(contract, side):
-        break_even = _price_for_cost(contract, side, 1, 0, contract.terms.maker_fee)
+        break_even = _price_for_cost(contract, side, 1, 0, contract.maker_fee(wallet.account))
         losing = ladder.at_or_better(break_even + SIGN[side])
         lots += losing.lots
         notional += losing.notional
     return Sums(lots, notional)
 
 
-def _makers_cost(contract: Contract, side: int, orders: Sums) -> int:
+def _makers_cost(wallet: Wallet, contract: Contract, side: int, orders: Sums) -> int:
     """What the fills of resting orders would cost, rounded up."""
     at_own_prices = orders.notional * contract.marks_per_tick
     loss = SIGN[side] * (at_own_prices - orders.lots * contract.mark)
-    exact = (loss * WHOLE_RATE + at_own_prices * contract.terms.maker_fee) * contract.unit
+    exact = (loss * WHOLE_RATE + at_own_prices * contract.maker_fee(wallet.account)) * contract.unit
     return -(-exact // (contract.marks_per_tick * WHOLE_RATE))
 
 

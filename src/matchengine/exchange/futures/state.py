@@ -56,6 +56,8 @@ class State:
         self.is_fair = False
         #: Whether the level PROFIT_TOTALS is in force.
         self.has_profit_totals = False
+        #: Whether the level ACCOUNT_FEES is in force.
+        self.has_account_fees = False
         #: Of the batch under way, or of the last one.
         self.time = 0
         #: By the numbers of their instruments.

@@ -47,6 +47,7 @@ def wire_contract(engine: MatchingEngine, market: Market, *, with_fundings: bool
         open_interest=format_quantity(instrument, market.open_interest),
         highest_price=format_price(instrument, contract.highest_price),
         largest_position=format_quantity(instrument, contract.largest_position),
+        highest_own_taker_fee=contract.highest_own_taker_fee(),
     )
     for each in contract.fundings if with_fundings else ():
         rate = format_rare_units(each.rate, FUNDING_DECIMALS)
