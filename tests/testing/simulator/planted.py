@@ -6,6 +6,7 @@ import re
 
 import pytest
 from planted_entry import ORDER_ENTRY
+from planted_fees import FEES
 from planted_futures import FUTURES
 from planted_grouped import GROUPED
 from planted_journal import JOURNAL
@@ -23,7 +24,9 @@ from matchengine.testing.simulator.invariants import CLEAR_STOP, PROGRESS, UNEXP
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *READS, *REQUESTS, *LINKS)
+PLANTED = (
+    *KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *FEES, *READS, *REQUESTS, *LINKS,
+)  # fmt: skip
 #: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
 BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
@@ -33,6 +36,7 @@ plain = like(
     order_entry=0.0,
     retention=None,
     has_money=False,
+    has_own_rates=False,
     has_futures=False,
     has_late_futures=False,
     shares_reads=False,

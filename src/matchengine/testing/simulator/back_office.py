@@ -44,6 +44,7 @@ from matchengine.replication.sessions import SessionAnswer
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.market_operator import ACCOUNTS, SYMBOLS, halt, set_rules
+from matchengine.testing.simulator.own_rates import SPOT_RATES, RateChanges
 from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Its number as a client, and an account that no other client trades for.
@@ -77,6 +78,7 @@ class BackOffice(SimulatedClient):
         self._cluster, self._exchange = cluster, exchange
         self._decimals = self._chance.choice(_DECIMALS)
         self._fee_account = self._chance.choice((ACCOUNTS[0], OFFICE))
+        self._rate_changes = RateChanges(cluster, OFFICE, _ACCOUNTS, SPOT_RATES)
         self._planned: deque[bytes] = deque()
         self._sent: set[bytes] = set()
         self._outbox: list[FundingRequest] = []
@@ -134,6 +136,7 @@ class BackOffice(SimulatedClient):
             yield pack_batch_header(KIND_TIME, 0)
         if not self._next:
             yield self._funding()
+        yield from self._rate_changes.draw(engine, [*self._listed()])
         for instrument, base in self._listed().items():
             if instrument in self._without_assets() and not self.queue:
                 yield from self._naming(instrument, base)
@@ -170,7 +173,7 @@ class BackOffice(SimulatedClient):
             return
         lots = sum(level[1] for level in asks)
         needed = asks[0][0] * lots * assets.quote_per_amount
-        needed += 0 if assets.is_fee_received else fee_of(needed, engine.rule(instrument, Rule.TAKER_FEE))
+        needed += 0 if assets.is_fee_received else fee_of(needed, engine.fee_rates(OFFICE, instrument).taker)
         spare = engine.balance(OFFICE, assets.quote).free - needed
         payer, payee = (OFFICE, ACCOUNTS[1]) if spare > 0 else (ACCOUNTS[1], OFFICE)
         self._add(MovementKind.TRANSFER, payer, assets.quote, abs(spare), payee)

@@ -63,6 +63,8 @@ USUAL_WORK: Final = (200, 40_000)
 _JOURNALS: Final = 0.4
 #: The share of clusters with money, among those whose levels rise.
 _MONEY: Final = 0.5
+#: The share of clusters in which accounts get fee rates of their own, among those with money.
+_OWN_RATES: Final = 0.6
 #: The share of clusters with futures, among those with money.
 _FUTURES: Final = 0.4
 #: The share of clusters with futures that are first at the machine level before.
@@ -173,6 +175,8 @@ class Context:
             and bool(self.library_levels)
             and self.stream("money").happens(_MONEY)
         )
+        #: Whether the back office and the futures desk change the fee rates of accounts.
+        self.has_own_rates = self.has_money and self.stream("own rates").happens(_OWN_RATES)
         self._choose_futures(self.stream("clearing"))
         self._choose_gateways(self.stream("gateways"))
 

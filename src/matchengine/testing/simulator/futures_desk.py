@@ -31,6 +31,7 @@ from matchengine.testing.simulator.market_operator import (
     halt,
     set_rules,
 )
+from matchengine.testing.simulator.own_rates import CONTRACT_RATES, RateChanges
 from matchengine.testing.simulator.workloads import traded_contracts
 from matchengine.venue.exchange_machine import RecordedExchange
 
@@ -60,6 +61,7 @@ class FuturesDesk(SimulatedClient):
         self._engine = exchange.engine
         self._think_us //= 2
         self._fee_account = self._chance.choice((ACCOUNTS[0], FUND))
+        self._rate_changes = RateChanges(cluster, _DESK, _ACCOUNTS, CONTRACT_RATES)
         self._planned: deque[bytes] = deque()
         self._last_id = _FIRST_ID
         self._listings = 0
@@ -95,6 +97,7 @@ class FuturesDesk(SimulatedClient):
             self.context.skip_an_hour()
         if chance.happens(0.5):
             yield from self._operation(chance.choice(contracts))
+        yield from self._rate_changes.draw(self._engine, [each.number for each in contracts])
         yield self._commands(contracts)
 
     def _commands(self, contracts: list[TradedInstrument]) -> bytes:

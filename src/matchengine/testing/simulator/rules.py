@@ -27,6 +27,7 @@ from matchengine.replication.storage.stable import encode
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.fee_rules import ChargedFees
 from matchengine.testing.simulator.feed_rules import FollowedFeeds
 from matchengine.testing.simulator.futures_rules import AuditedFutures, RequiredMargin
 from matchengine.testing.simulator.grant_rules import GrantedAccounts
@@ -487,6 +488,7 @@ RULES: Final[tuple[type[Checker], ...]] = (
     ConservedMoney,
     AuditedFutures,
     RequiredMargin,
+    ChargedFees,
     KeptJournal,
     OrderedWatches,
     StorableState,
