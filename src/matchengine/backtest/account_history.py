@@ -19,6 +19,7 @@ from matchengine.gateways.web.market.markets import futures_name, is_perpetual
 from matchengine.gateways.web.server.numbers import ZERO
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.account_fees import fees_in
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.typed_records import ReportType
 from matchengine.venue_file.rehearsal import rule_of
@@ -77,7 +78,11 @@ class Change(NamedTuple):
 
 
 def read_markets(reader: ExchangeReader, began: datetime) -> list[MarketTerms]:
-    """The markets that have traded, each with its last price before ``began``, or else with its first price."""
+    """The markets that have traded, each with its last price before ``began``, or else with its first price.
+
+    The fee rates are those of the reader's account.
+    """
+    account = reader.account_status()
     listed = {each.symbol: each for each in reader.instruments().instruments if not each.delisted}
     markets = []
     for symbol, instrument in listed.items():
@@ -87,16 +92,17 @@ def read_markets(reader: ExchangeReader, began: datetime) -> list[MarketTerms]:
             continue
         price = Decimal(trades[0].price)
         lot = Decimal(instrument.lot_size)
+        own = fees_in(account, symbol)
         if is_perpetual(instrument):
             name = symbol if futures_name(symbol) in listed else futures_name(symbol)
-            terms = reader.contracts(symbol).contracts[0].terms
-            fees = terms.maker_fee, terms.taker_fee
+            rates = own or reader.contracts(symbol).contracts[0].terms
+            fees = rates.maker_fee, rates.taker_fee
             markets.append(MarketTerms(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO, fees))
         elif instrument.HasField("assets"):
             assets = instrument.assets
             rules = reader.instrument_status(symbol).rules
             min_amount = Decimal(rules.min_amount or 0)
-            fees = rule_of(rules, "maker_fee"), rules.taker_fee
+            fees = (own.maker_fee, own.taker_fee) if own else (rule_of(rules, "maker_fee"), rules.taker_fee)
             markets.append(MarketTerms(symbol, symbol, assets.base, assets.quote, price, lot, min_amount, fees))
     return markets
 

@@ -15,6 +15,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import fixed, milliseconds, plain, short, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import ContractSettings, FuturesPosition, WalletResponse
+from matchengine.venue.client.account_fees import fees_in
 
 #: The totals of an account, each with the field of its only asset.
 _TOTALS: Final = {
@@ -275,14 +276,15 @@ async def brackets(futures: Futures, call: Call) -> list[dict[str, Any]]:
 
 
 async def commission(futures: Futures, call: Call) -> dict[str, str]:
-    """The fee rates of a contract; every account has the same."""
+    """The account's fee rates in a contract."""
     name = call.parameters.text("symbol")
-    await futures.server.require_grant(call)
+    own = await futures.server.reader_of(call).account_status(omit_settled=True)
     (contract,) = await futures.contracts(name)
+    rates = fees_in(own, contract.instrument.symbol) or contract.terms
     return {
         "symbol": name,
-        "makerCommissionRate": plain(Decimal(contract.terms.maker_fee).scaleb(-6)),
-        "takerCommissionRate": plain(Decimal(contract.terms.taker_fee).scaleb(-6)),
+        "makerCommissionRate": plain(Decimal(rates.maker_fee).scaleb(-6)),
+        "takerCommissionRate": plain(Decimal(rates.taker_fee).scaleb(-6)),
         # The venue takes no RPI orders.
         "rpiCommissionRate": "0",
     }

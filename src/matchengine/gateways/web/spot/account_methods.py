@@ -157,11 +157,11 @@ async def own_trades(spot: Spot, call: Call) -> list[dict[str, Any]]:
 
 
 async def commission(spot: Spot, call: Call) -> dict[str, Any]:
-    """The fee rates of a market; every account has the same."""
+    """The account's fee rates in a market."""
     reader = spot.server.reader_of(call)
     symbol = await spot.market_data.listed(call.parameters.text("symbol"))
-    _, found = await asyncio.gather(spot.server.require_grant(call), reader.instrument_status(symbol))
-    return commissions.of_market(found)
+    own, market = await asyncio.gather(reader.account_status(omit_settled=True), reader.instrument_status(symbol))
+    return commissions.of_market(market, own)
 
 
 @binance_form(forms.account)
@@ -173,7 +173,7 @@ async def account(spot: Spot, call: Call) -> dict[str, Any]:
     if found.HasField("overview"):
         rates = commissions.highest_in(found.overview)
     else:
-        rates = commissions.highest_of(await spot.market_data.recent_statuses())
+        rates = commissions.highest_of(await spot.market_data.recent_statuses(), found)
     return {
         **commissions.of_account(rates),
         "canTrade": not found.limits.blocked,

@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 from decimal import Decimal
 from typing import Final
 
+from matchengine.exchange.types import WHOLE_RATE
 from matchengine.gateways.web.server.api_errors import ApiError, rejection, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
@@ -150,9 +151,13 @@ async def of_funds(spot: Spot, call: Call, order: pb.NewOrder, replaced: Target 
     async with _reading(spot, call) as reader:
         if await _is_easily_paid(spot, reader, order):
             return None
-        market, held = await asyncio.gather(_read_market(reader, order.symbol), reader.balances())
+        reads = _read_market(reader, order.symbol), reader.balances(), reader.account_status(omit_settled=True)
+        market, held, account = await asyncio.gather(*reads)
         legs = await _open_legs(reader, replaced) if replaced else []
-    return None if market is None else _lack_of_funds(order, *market, held, legs)
+    if market is None:
+        return None
+    status, book = market
+    return _lack_of_funds(order, status, book, held, legs, Decimal(commissions.rates(status, account)["taker"]))
 
 
 async def _is_easily_paid(spot: Spot, reader: ExchangeReader, order: pb.NewOrder) -> bool:
@@ -163,7 +168,9 @@ async def _is_easily_paid(spot: Spot, reader: ExchangeReader, order: pb.NewOrder
     book, held = await asyncio.gather(best_levels, reader.balances())
     offered = total(ZERO, *(Decimal(level.quantity) for level in book.asks))
     is_cost_known = bool(book.asks) and (bool(order.amount) or Decimal(order.quantity) <= offered)
-    return is_cost_known and _lack_of_funds(order, status, book, held, []) is None
+    # No account pays more than the maximum rate, so its own rate need not be read.
+    max_rate = Decimal(status.instrument.assets.max_fee) / WHOLE_RATE
+    return is_cost_known and _lack_of_funds(order, status, book, held, [], max_rate) is None
 
 
 def _lack_of_funds(
@@ -172,13 +179,14 @@ def _lack_of_funds(
     book: pb.DepthResponse,
     held: pb.BalancesResponse,
     legs: Iterable[pb.OrderResponse],
+    fee_rate: Decimal,
 ) -> ApiError | None:
     if not (status.instrument.HasField("assets") and book.asks):
         return None
     assets = status.instrument.assets
     needed = Decimal(order.amount) if order.amount else _cost(book.asks, Decimal(order.quantity))
     if assets.fee_mode == pb.FEE_MODE_QUOTE and not order.amount:
-        needed = EXACT.multiply(needed, 1 + Decimal(commissions.rates(status)["taker"]))
+        needed = EXACT.multiply(needed, 1 + fee_rate)
     free = next((Decimal(each.free) for each in held.balances if each.asset == assets.quote), ZERO)
     holds = [amount(leg.price or leg.stop_price or "0", leg.leaves_qty) for leg in legs if leg.side == pb.SIDE_BUY]
     available = total(free, max(holds, default=ZERO))

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from matchengine.gateways.web.server.numbers import ZERO, fixed
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.account_fees import fees_in
 
 _NO_RATES: Final = {"maker": fixed(ZERO), "taker": fixed(ZERO)}
 _BY_SIDE: Final = {"buyer": fixed(ZERO), "seller": fixed(ZERO)}
@@ -19,29 +20,33 @@ _NO_DISCOUNT: Final = {
 }
 
 
-def rates(market: pb.InstrumentStatusResponse) -> dict[str, str]:
-    """What a ``maker`` and a ``taker`` pay, as parts of the notional; below 0 for a rebate."""
+def rates(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, str]:
+    """What an account pays as ``maker`` and as ``taker``, as parts of the notional; below 0 for a rebate."""
     rules = market.rules
     if not (rules.positions or market.instrument.HasField("assets")):
         return _NO_RATES
-    millionths = {"maker": rules.maker_fee - rules.maker_rebate, "taker": rules.taker_fee}
+    if own := fees_in(account, market.instrument.symbol):
+        millionths = {"maker": own.maker_fee, "taker": own.taker_fee}
+    else:
+        millionths = {"maker": rules.maker_fee - rules.maker_rebate, "taker": rules.taker_fee}
     return {role: fixed(Decimal(rate) / 1_000_000) for role, rate in millionths.items()}
 
 
-def fee_row(market: pb.InstrumentStatusResponse) -> dict[str, str]:
+def fee_row(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, str]:
     """A row of ``asset/tradeFee``."""
-    return {"symbol": market.instrument.symbol, **{f"{role}Commission": rate for role, rate in rates(market).items()}}
+    by_role = {f"{role}Commission": rate for role, rate in rates(market, account).items()}
+    return {"symbol": market.instrument.symbol, **by_role}
 
 
-def for_order(market: pb.InstrumentStatusResponse) -> dict[str, Any]:
+def for_order(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, Any]:
     """The answer to ``order/test`` with ``computeCommissionRates``."""
     others = dict.fromkeys(("specialCommissionForOrder", "taxCommissionForOrder"), _NO_RATES)
-    return {"standardCommissionForOrder": rates(market), **others, "discount": _NO_DISCOUNT}
+    return {"standardCommissionForOrder": rates(market, account), **others, "discount": _NO_DISCOUNT}
 
 
-def of_market(market: pb.InstrumentStatusResponse) -> dict[str, Any]:
+def of_market(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, Any]:
     """The answer to ``account/commission``."""
-    standard = {"symbol": market.instrument.symbol, "standardCommission": rates(market) | _BY_SIDE}
+    standard = {"symbol": market.instrument.symbol, "standardCommission": rates(market, account) | _BY_SIDE}
     others = dict.fromkeys(("specialCommission", "taxCommission"), _NO_RATES | _BY_SIDE)
     return {**standard, **others, "discount": _NO_DISCOUNT}
 
@@ -51,9 +56,9 @@ def highest_in(overview: pb.AccountOverview) -> dict[str, Decimal]:
     return {"maker": Decimal(overview.max_maker_fee) / 1_000_000, "taker": Decimal(overview.max_taker_fee) / 1_000_000}
 
 
-def highest_of(markets: Iterable[pb.InstrumentStatusResponse]) -> dict[str, Decimal]:
+def highest_of(markets: Iterable[pb.InstrumentStatusResponse], account: pb.AccountResponse) -> dict[str, Decimal]:
     """The highest :func:`rates` of these markets."""
-    known = [*map(rates, markets)]
+    known = [rates(market, account) for market in markets]
     return {role: max((Decimal(each[role]) for each in known), default=ZERO) for role in _NO_RATES}
 
 

@@ -96,12 +96,12 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
 
 
 async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
-    """The fee rates of one market or of all; every account has the same."""
-    await spot.server.require_grant(call)
+    """The account's fee rates in one market or in all."""
+    account = await spot.server.reader_of(call).account_status(omit_settled=True)
     statuses = await _statuses(spot, call)
     if call.parameters.has("symbol"):
         await spot.market_data.listed(call.parameters.text("symbol"))  # a stand-in has no fees as a pair
-    return [commissions.fee_row(status) for status in statuses if is_spot(status.instrument)]
+    return [commissions.fee_row(status, account) for status in statuses if is_spot(status.instrument)]
 
 
 async def order_rate(spot: Spot, call: Call) -> list[dict[str, Any]]:

@@ -82,6 +82,7 @@ export class FuturesAccount {
 
   /** Forget what belongs to the market that was shown. */
   begin() {
+    this.commission = null;
     this.positions.showStops([]);
     byId("open-margin").disabled = true;
     setText("open-margin", "Margin and leverage");
@@ -97,15 +98,18 @@ export class FuturesAccount {
     const mayHaveChanged = this.isStale || this.held?.length;
     if (!mayHaveChanged || !isContract(market)) return;
     this.isStale = false;
-    const [account, positions] = await Promise.all([
+    const [account, positions, commission] = await Promise.all([
       this.signer.read("/fapi/v2/account"),
       this.signer.read("/fapi/v2/positionRisk"),
+      // This call weighs more than the others together, and a rate seldom changes.
+      this.commission ?? this.signer.read("/fapi/v1/commissionRate", { symbol: market.futuresSymbol }),
     ]).catch((error) => {
       this.isStale = true;
       throw error;
     });
     if (market.symbol !== this.trader.market.symbol) return;
     this.account = account;
+    this.commission = commission;
     this.held = positions.filter(({ positionAmt }) => Number(positionAmt));
     const contractOf = ({ symbol }) => this.trader.markets.find(({ futuresSymbol }) => futuresSymbol === symbol);
     this.positions.show(this.held.filter(contractOf).map((position) => ({ ...position, market: contractOf(position) })));
@@ -146,7 +150,9 @@ export class FuturesAccount {
     setText("open-margin", `${isolated ? "Isolated" : "Cross"} margin · ${leverage}×`);
     byId("open-margin").disabled = false;
     const { ticket } = this.trader;
-    ticket.margin = { available: this.account.availableBalance, leverage, positions, isHedged: positionSide !== "BOTH" };
+    const available = this.account.availableBalance;
+    const takerFee = Math.round(this.commission.takerCommissionRate * 1_000_000);
+    ticket.margin = { available, leverage, takerFee, positions, isHedged: positionSide !== "BOTH" };
     ticket.adapt();
   }
 

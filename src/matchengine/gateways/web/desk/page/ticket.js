@@ -28,7 +28,7 @@ export class Ticket extends Form {
     this.signer = signer;
     this.warningFor = warningFor;
     this.balances = null;
-    /** In a contract, once known: the `available` margin, the `leverage`, the `positions`, and `isHedged`. */
+    /** In a contract, once known: the `available` margin, `leverage`, `takerFee`, `positions` and `isHedged`. */
     this.margin = null;
     this.form.oninput = () => this.adapt();
     for (const percent of SHARES) {
@@ -83,14 +83,14 @@ export class Ticket extends Form {
 
   fundsInContract() {
     if (!this.margin) return ["0"];
-    const { available, leverage, positions } = this.margin;
+    const { available, leverage, takerFee, positions } = this.margin;
     if (this.fields.reduceOnly.checked) {
       const sign = this.fields.side.value === "BUY" ? -1 : 1;
       const reduced = positions.find(({ positionAmt }) => Math.sign(positionAmt) === sign);
       return [reduced?.positionAmt.replace("-", "") ?? "0"];
     }
     // Both apply to the whole notional, so their share of the margin grows with the leverage.
-    const costs = (this.market.takerFee + PRICE_RESERVE) * leverage;
+    const costs = (takerFee + PRICE_RESERVE) * leverage;
     return [product(available, leverage) ?? "0", this.expectedPrice(), costs];
   }
 
