@@ -52,10 +52,13 @@ async def send_payments():
     """Send all payments that have no outcome yet, including those that a crashed worker has left."""
     for row in db.execute("SELECT * FROM payments WHERE refusal IS NULL ORDER BY first_number").fetchall():
         steps = enumerate(json.loads(row["steps"]), row["first_number"])
-        group = [INSTRUCTIONS[kind](*terms, source="marketplace", number=number) for number, (kind, *terms) in steps]
+        group = [
+            INSTRUCTIONS[kind](*terms, source="marketplace", number=number, consume_invalid=True)
+            for number, (kind, *terms) in steps
+        ]
         refusal = ""
         try:
-            await client.fund(group, all_or_nothing=True)
+            await client.fund(group, all_or_nothing=True, consume_invalid=True)
         except FundingError as error:
             if error.reason in ("NUMBER_SKIPPED", "NUMBER_REUSED", "DONE_BEFORE"):
                 raise  # this is no outcome: the database and the exchange disagree about the numbers

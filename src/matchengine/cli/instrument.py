@@ -163,7 +163,7 @@ def _define(
     elif answer.instrument:
         print(f"{symbol} was delisted" if done == "delisted" else f"{symbol} is instrument {answer.instrument}")
     if not answer.instrument:
-        words = explain_listing(symbol, answer.reason)
+        words = answer.text or explain_listing(symbol, answer.reason)
         complain(f"{symbol} was not {done}: {answer.reason}" + (f": {words}" if words else ""))
         return Exit.FAILED
     for each in before.instruments:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, TypedDict, cast, get_type_hints
 
 from cyclopts import Parameter
 from rich.table import Table
@@ -44,13 +44,24 @@ TimeOfDay: TypeAlias = Annotated[
     int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day), metavar="HH:MM")
 ]
 
+if TYPE_CHECKING:
+    _RuleOptions = WrittenRules
+else:
+    # Programs may pass a Decimal or an int, but an option is always a text.
+    _RuleOptions = TypedDict(
+        "_RuleOptions",
+        {name: bool if hint is bool else str for name, hint in get_type_hints(WrittenRules).items()},
+        total=False,
+    )
+    _RuleOptions.__doc__ = WrittenRules.__doc__
+
 
 def set_(
     symbol: str,
     /,
     *,
     phase: PhaseName | None = None,
-    written: Annotated[WrittenRules | None, Parameter(name="*")] = None,
+    written: Annotated[_RuleOptions | None, Parameter(name="*")] = None,
     auction_time: Annotated[int | None, whole(*RULE_RANGES["auction_time"])] = None,
     maker_fee: Annotated[int | None, whole(*RULE_RANGES["maker_fee"])] = None,
     taker_fee: Annotated[int | None, whole(*RULE_RANGES["taker_fee"])] = None,

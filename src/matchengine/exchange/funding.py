@@ -128,6 +128,11 @@ class Funding:
         rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
         return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
 
+    def first_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
+        """What a repeat of exactly this request would get, if its outcome is remembered."""
+        outcome = self._repeated(request, Reason.NUMBER_REUSED)
+        return outcome if outcome and outcome.is_repeat else None
+
     def execute_each(self, requests: Sequence[FundingRequest], bookings: Bookings) -> _Outcomes:
         """Execute each request by itself, unless that was done before."""
         outcomes = []

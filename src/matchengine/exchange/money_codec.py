@@ -47,6 +47,8 @@ OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 MAX_REQUESTS: Final = (MAX_BATCH_BYTES - BATCH_HEADER_BYTES) // REQUEST.size
 #: The kinds of requests that end a withdrawal, and have no number of their own.
 ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
+#: Assets are numbered from 1, so a request with this asset uses its number and never moves anything.
+NO_ASSET: Final = 0
 
 
 def is_name(name: str) -> bool:

@@ -681,7 +681,14 @@ class IdempotencyKey(_message.Message):
     def __init__(self, name: _Optional[bytes] = ..., made_time: _Optional[int] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports", "finds_second_keys", "call")
+    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports", "finds_second_keys", "call", "above_share")
+    class AboveShareEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -701,6 +708,7 @@ class SubmitResponse(_message.Message):
     FULL_REPORTS_FIELD_NUMBER: _ClassVar[int]
     FINDS_SECOND_KEYS_FIELD_NUMBER: _ClassVar[int]
     CALL_FIELD_NUMBER: _ClassVar[int]
+    ABOVE_SHARE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     index: int
@@ -720,7 +728,8 @@ class SubmitResponse(_message.Message):
     full_reports: PackedReports
     finds_second_keys: bool
     call: CallResult
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ..., finds_second_keys: _Optional[bool] = ..., call: _Optional[_Union[CallResult, _Mapping]] = ...) -> None: ...
+    above_share: _containers.ScalarMap[int, str]
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ..., finds_second_keys: _Optional[bool] = ..., call: _Optional[_Union[CallResult, _Mapping]] = ..., above_share: _Optional[_Mapping[int, str]] = ...) -> None: ...
 
 class Report(_message.Message):
     __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount", "busted", "futures")
@@ -1905,7 +1914,7 @@ class AssetsChangeResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class Funding(_message.Message):
-    __slots__ = ("kind", "source", "number", "account", "asset", "amount", "to_account")
+    __slots__ = ("kind", "source", "number", "account", "asset", "amount", "to_account", "invalid")
     KIND_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -1913,6 +1922,7 @@ class Funding(_message.Message):
     ASSET_FIELD_NUMBER: _ClassVar[int]
     AMOUNT_FIELD_NUMBER: _ClassVar[int]
     TO_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    INVALID_FIELD_NUMBER: _ClassVar[int]
     kind: FundingKind
     source: str
     number: int
@@ -1920,7 +1930,8 @@ class Funding(_message.Message):
     asset: str
     amount: str
     to_account: int
-    def __init__(self, kind: _Optional[_Union[FundingKind, str]] = ..., source: _Optional[str] = ..., number: _Optional[int] = ..., account: _Optional[int] = ..., asset: _Optional[str] = ..., amount: _Optional[str] = ..., to_account: _Optional[int] = ...) -> None: ...
+    invalid: str
+    def __init__(self, kind: _Optional[_Union[FundingKind, str]] = ..., source: _Optional[str] = ..., number: _Optional[int] = ..., account: _Optional[int] = ..., asset: _Optional[str] = ..., amount: _Optional[str] = ..., to_account: _Optional[int] = ..., invalid: _Optional[str] = ...) -> None: ...
 
 class FundRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "fundings")

@@ -116,6 +116,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
                 _registered_method=True)
+        self.FundConsumingInvalid = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/FundConsumingInvalid',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+                _registered_method=True)
         self.Bust = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/Bust',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
@@ -248,6 +253,14 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def FundConsumingInvalid(self, request, context):
+        """The same, but an invalid funding does not fail the call: it is refused in its outcome, and uses up its number.
+        Nodes up to 0.9.0 lack this call.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Bust(self, request, context):
         """Books the opposite of a trade, fees included, once.
         """
@@ -342,6 +355,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
             ),
             'FundWithOptions': grpc.unary_unary_rpc_method_handler(
                     servicer.FundWithOptions,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
+            ),
+            'FundConsumingInvalid': grpc.unary_unary_rpc_method_handler(
+                    servicer.FundConsumingInvalid,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundResponse.SerializeToString,
             ),
@@ -788,6 +806,33 @@ class OrderEntry:
             request,
             target,
             '/matchengine.v1.OrderEntry/FundWithOptions',
+            matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FundConsumingInvalid(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/FundConsumingInvalid',
             matchengine_dot_v1_dot_exchange__pb2.FundWithOptionsRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.FundResponse.FromString,
             options,

@@ -520,8 +520,9 @@ async def _resize(entry: InstrumentEntry, client: ExchangeClient) -> None:
             rule: dict[str, Any] = {name: value}
             with suppress(RefusedError):
                 await client.set_rules(entry.symbol, **rule)
-    if reason := (await client.change_instrument(entry.symbol, entry.tick, entry.lot)).reason:
-        raise RefusedError(f"{reason}: {explain_listing(entry.symbol, reason)}")
+    changed = await client.change_instrument(entry.symbol, entry.tick, entry.lot)
+    if changed.reason:
+        raise RefusedError(f"{changed.reason}: {changed.text or explain_listing(entry.symbol, changed.reason)}")
 
 
 def _described(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> str:

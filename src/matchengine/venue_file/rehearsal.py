@@ -128,7 +128,7 @@ class Rehearsal:
                 ("tick", "tick times lot", format_amount(instrument, 1), quote),
             ):
                 has = funding.find_asset(self._engine, field, asset).decimals
-                if (needed := len(size.partition(".")[2].rstrip("0"))) > has:
+                if (needed := funding.needed_decimals(size)) > has:
                     remedy = f"give {asset} {needed} decimals, or make the {field} larger"
                     raise ValueError(f"{field}: {what} is {size} {asset}, but {asset} has {has} decimals; {remedy}")
         if outcome.reason:

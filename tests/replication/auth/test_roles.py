@@ -51,7 +51,7 @@ FUNDER = {
     "matchengine.v1.MarketData": {"Balances", "AllBalances", "FundingStatus"},
     "matchengine.v1.Futures": {"Wallet"},
     "matchengine.v1.Journal": {"Movements"},
-    "matchengine.v1.OrderEntry": {"Fund", "FundWithOptions", "Bust", "Stream"},
+    "matchengine.v1.OrderEntry": {"Fund", "FundWithOptions", "FundConsumingInvalid", "Bust", "Stream"},
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
 NODE_ONLY = (

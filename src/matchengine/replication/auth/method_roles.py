@@ -63,7 +63,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _TRADER: "Submit",
         # Every client with a session keeps this stream open; the service refuses each batch of a funder.
         _EITHER: "Stream",
-        _FUNDER: "Fund FundWithOptions Bust",
+        _FUNDER: "Fund FundWithOptions FundConsumingInvalid Bust",
         _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
         "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument SetFees",

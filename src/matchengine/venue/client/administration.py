@@ -16,6 +16,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import KIND_ORDERS, MAX_COMMANDS
 from matchengine.exchange.types import Reason
@@ -29,12 +30,14 @@ from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import fundings
 from matchengine.venue.client.account_fees import fees_request
 from matchengine.venue.client.arguments import (
+    DecimalValue,
     FeeArguments,
     LimitArguments,
     LimitsChange,
     RuleArguments,
     decimal_text,
     whole_number,
+    with_decimal_texts,
 )
 from matchengine.venue.client.order_wire import Batch, MethodCall
 
@@ -57,8 +60,8 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
     async def add_instrument(
         self,
         symbol: str,
-        tick_size: str,
-        lot_size: str,
+        tick_size: DecimalValue,
+        lot_size: DecimalValue,
         *,
         base: str = "",
         quote: str = "",
@@ -84,7 +87,9 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         return await self._define("AddSpotInstrument", request)
 
-    async def change_instrument(self, symbol: str, tick_size: str = "", lot_size: str = "") -> pb.AddInstrumentResponse:
+    async def change_instrument(
+        self, symbol: str, tick_size: DecimalValue = "", lot_size: DecimalValue = ""
+    ) -> pb.AddInstrumentResponse:
         """Change the tick size, lot size or both of an instrument without open orders.
 
         The instrument gets a new number, and keeps its positions, limits and rules.  Returns the response, whose
@@ -120,23 +125,26 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         return response
 
     async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
-        """Set an instrument's rules; an empty string or 0 removes a rule.
+        """Set an instrument's rules.  ``""`` removes a price, a quantity or a notional, and 0 removes any other rule.
 
         A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
         the instrument.  Raises RefusedError for an invalid value.
         """
-        fields: dict[str, Any] = dict(rules)
+        fields = with_decimal_texts(rules)
         if (rules.get("maker_fee") or 0) < 0:
             fields["maker_rebate"] = -fields.pop("maker_fee")
         request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
         await self._set("SetRules", request, f"rules of {symbol}")
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
-        """Set an account's limits in one instrument or in all; an empty string, 0 or False removes a limit.
+        """Set an account's limits in one instrument or in all.
 
-        Raises RefusedError for an invalid value.
+        ``""`` removes a quantity or a notional, and 0 or False removes any other limit.  Raises RefusedError for an
+        invalid value.
         """
-        request = pb.SetLimitsRequest(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+        request = pb.SetLimitsRequest(
+            account=account, symbol=symbol, limits=pb.AccountLimits(**with_decimal_texts(limits))
+        )
         await self._set("SetLimits", request, f"limits of account {account}")
 
     async def _set(self, method: str, request: Any, what: str) -> None:
@@ -229,39 +237,63 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
 
     async def deposit(
-        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0, request_id: str | None = None
+        self,
+        account: int,
+        asset: str,
+        amount: DecimalValue,
+        *,
+        source: str = "",
+        number: int = 0,
+        request_id: str | None = None,
+        consume_invalid: bool = False,
     ) -> pb.FundingOutcome:
         """Credit an account and return the outcome; raises FundingError if the exchange refuses.
 
         Give a ``source`` and a ``number`` (counted from 1 for each source) to make the instruction idempotent: it
         executes once, however often any program sends it.  Without them, each call executes once, even across a
         failover, but must not be repeated after an UnknownOutcomeError, unless it has a ``request_id`` as in
-        :meth:`fund`.
+        :meth:`fund`.  With ``consume_invalid``, an invalid account, asset or amount raises FundingError too, and
+        consumes the number.
         """
-        instruction = fundings.deposit(account, asset, amount, source=source, number=number)
-        return await self._fund_one(instruction, request_id)
+        instruction = fundings.deposit(
+            account, asset, amount, source=source, number=number, consume_invalid=consume_invalid
+        )
+        return await self._fund_one(instruction, request_id, consume_invalid=consume_invalid)
 
     async def transfer(
         self,
         account: int,
         to_account: int,
         asset: str,
-        amount: str,
+        amount: DecimalValue,
         *,
         source: str = "",
         number: int = 0,
         request_id: str | None = None,
+        consume_invalid: bool = False,
     ) -> pb.FundingOutcome:
         """Move free funds to another account.  Returns and raises like :meth:`deposit`."""
-        instruction = fundings.transfer(account, to_account, asset, amount, source=source, number=number)
-        return await self._fund_one(instruction, request_id)
+        instruction = fundings.transfer(
+            account, to_account, asset, amount, source=source, number=number, consume_invalid=consume_invalid
+        )
+        return await self._fund_one(instruction, request_id, consume_invalid=consume_invalid)
 
     async def withdraw(
-        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0, request_id: str | None = None
+        self,
+        account: int,
+        asset: str,
+        amount: DecimalValue,
+        *,
+        source: str = "",
+        number: int = 0,
+        request_id: str | None = None,
+        consume_invalid: bool = False,
     ) -> pb.FundingOutcome:
         """Lock free funds until the withdrawal is posted or voided.  Returns and raises like :meth:`deposit`."""
-        instruction = fundings.withdraw(account, asset, amount, source=source, number=number)
-        return await self._fund_one(instruction, request_id)
+        instruction = fundings.withdraw(
+            account, asset, amount, source=source, number=number, consume_invalid=consume_invalid
+        )
+        return await self._fund_one(instruction, request_id, consume_invalid=consume_invalid)
 
     async def post_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
         """Complete a withdrawal: its funds leave the exchange.  Returns and raises like :meth:`deposit`."""
@@ -272,13 +304,21 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         return await self._fund_one(fundings.void_withdrawal(source, number))
 
     async def fund(
-        self, instructions: Iterable[pb.Funding], *, all_or_nothing: bool = False, request_id: str | None = None
+        self,
+        instructions: Iterable[pb.Funding],
+        *,
+        all_or_nothing: bool = False,
+        request_id: str | None = None,
+        consume_invalid: bool = False,
     ) -> list[pb.FundingOutcome]:
         """Execute instructions built with ``matchengine.fundings``, in order and once each; return their outcomes.
 
         They are sent in batches of 1,000.  If the exchange refuses some, it still executes the others, and the call
-        raises FundingError with all outcomes.  A malformed instruction raises RefusedError; neither its batch nor later
+        raises FundingError with all outcomes.  An invalid instruction raises RefusedError; neither its batch nor later
         batches are executed.
+
+        With ``consume_invalid``, an instruction with invalid terms is refused like any other: it consumes its number,
+        and its outcome says what was wrong.  Pass the same keyword to the builders, so that they raise no error either.
 
         With ``all_or_nothing``, up to 1,000 deposits, transfers and withdrawals form a group.  If the exchange refuses
         one of them, nothing moves, and the others have the reason NOT_ATTEMPTED.
@@ -286,18 +326,20 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         A call with the same ``request_id`` within 60 s returns the first outcomes, also in another client.  It takes up
         to 1,000 instructions, and raises InvalidArgumentError if they differ from those of the first call.
         """
-        waiting = list(instructions)
+        waiting = list(map(_shortened, instructions) if consume_invalid else instructions)
         has_options = all_or_nothing or request_id is not None
         if waiting and has_options:
             request = pb.FundWithOptionsRequest(fundings=waiting, all_or_nothing=all_or_nothing, request_id=request_id)
-            outcomes = await self._fund_with_options(request)
+            outcomes = await self._fund_with_options(request, consume_invalid=consume_invalid)
         else:
-            outcomes = await self._fund_in_batches(waiting)
+            outcomes = await self._fund_in_batches(waiting, consume_invalid=consume_invalid)
         if any(each.reason for each in outcomes):
             raise FundingError(outcomes)
         return outcomes
 
-    async def _fund_with_options(self, request: pb.FundWithOptionsRequest) -> list[pb.FundingOutcome]:
+    async def _fund_with_options(
+        self, request: pb.FundWithOptionsRequest, *, consume_invalid: bool
+    ) -> list[pb.FundingOutcome]:
         if len(request.fundings) > MAX_FUNDINGS:
             raise ValueError(
                 f"instructions: {len(request.fundings)} are more than the {MAX_FUNDINGS} "
@@ -306,19 +348,24 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         hint = _timeout_hint_for(request)
         if request.request_id:
             hint = f"the money may still move; repeat the call with its request_id within {REMEMBERED_S} s"
-        response = await self._unary_call("FundWithOptions", request, hint)
+        method = "FundConsumingInvalid" if consume_invalid else "FundWithOptions"
+        response = await self._unary_call(method, request, hint)
         if response.request_id_reused:
             raise used_for_another(request.request_id)
         if response.status == SESSION_STATUS_LATE:
             raise above_share()
         return list(response.outcomes)
 
-    async def _fund_in_batches(self, waiting: Sequence[pb.Funding]) -> list[pb.FundingOutcome]:
+    async def _fund_in_batches(
+        self, waiting: Sequence[pb.Funding], *, consume_invalid: bool
+    ) -> list[pb.FundingOutcome]:
+        method = "FundConsumingInvalid" if consume_invalid else "Fund"
+        request_type = pb.FundWithOptionsRequest if consume_invalid else pb.FundRequest
         outcomes: list[pb.FundingOutcome] = []
         for start in range(0, len(waiting), MAX_FUNDINGS):
-            request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
+            request = request_type(fundings=waiting[start : start + MAX_FUNDINGS])
             try:
-                outcomes += (await self._unary_call("Fund", request, _timeout_hint_for(request))).outcomes
+                outcomes += (await self._unary_call(method, request, _timeout_hint_for(request))).outcomes
             except RefusedError as error:
                 if not start:
                     raise
@@ -332,7 +379,12 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
                 raise UnknownOutcomeError(f"only the first {start} instructions were sent in time") from None
         return outcomes
 
-    async def _fund_one(self, instruction: pb.Funding, request_id: str | None = None) -> pb.FundingOutcome:
+    async def _fund_one(
+        self, instruction: pb.Funding, request_id: str | None = None, *, consume_invalid: bool = False
+    ) -> pb.FundingOutcome:
+        if consume_invalid:
+            return (await self.fund([instruction], request_id=request_id, consume_invalid=True))[0]
+        # A user's subclass may override fund() without that keyword.
         return (await self.fund([instruction], request_id=request_id))[0]
 
     async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
@@ -444,6 +496,15 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         return None if is_funder else pack_batch(b"", KIND_ORDERS)
 
 
+def _shortened(instruction: pb.Funding) -> pb.Funding:
+    """A copy without the ends of overlong texts, which stay invalid, but could make the request too large to send."""
+    copy = pb.Funding()
+    copy.CopyFrom(instruction)
+    copy.asset = instruction.asset[: MAX_TEXT + 1]
+    copy.amount = instruction.amount[: MAX_TEXT + 1]
+    return copy
+
+
 def _timeout_hint_for(request: pb.FundRequest | pb.FundWithOptionsRequest) -> str:
     if all(each.source for each in request.fundings):
         return "the money may still move; send the same sources and numbers again to learn whether it has"
@@ -473,7 +534,7 @@ def _assets(base: str, quote: str, fee_account: int, fee_mode: str, max_fee: int
     )
 
 
-def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:
+def _definition(symbol: str, tick_size: DecimalValue, lot_size: DecimalValue) -> pb.AddInstrumentRequest:
     return pb.AddInstrumentRequest(
         symbol=symbol, tick_size=decimal_text("tick_size", tick_size), lot_size=decimal_text("lot_size", lot_size)
     )
@@ -491,7 +552,7 @@ def _limit_requests(changes: Iterable[LimitsChange]) -> Iterator[pb.SetManyLimit
             yield request
             request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
         try:
-            request.changes.add(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+            request.changes.add(account=account, symbol=symbol, limits=pb.AccountLimits(**with_decimal_texts(limits)))
         except (TypeError, ValueError) as error:
             raise type(error)(f"changes: {change!r:.200}: {error}") from None
         room -= len(limits)

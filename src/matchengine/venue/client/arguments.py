@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import operator
 import re
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast
+from decimal import Decimal
+from numbers import Integral
+from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast, get_type_hints
 
 from matchengine.exchange.bounds import RULES
+from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import account_range
 from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 
+#: A price, a quantity or an amount, such as "99.95".  An int counts whole units, and never ticks or lots.
+DecimalValue: TypeAlias = str | Decimal | int
 #: A time with a time zone, or nanoseconds since the epoch.
 Time: TypeAlias = datetime | int
 #: A length of time, nanoseconds, or a number with s, m, h, d or w, such as "5m".
@@ -40,19 +46,19 @@ class OrderTerms(TypedDict, total=False):
     """The attributes of an order other than price and quantity, as in ``NewOrder`` of the protocol."""
 
     #: The order waits until a trade has reached this price.
-    stop_price: str
+    stop_price: DecimalValue
     #: A stop price that follows the last trade at a distance: "0.25" or "1.5%".
-    trail: str
+    trail: DecimalValue
     #: The price that the order is pegged to; ``price`` is then its limit, or "" for none.
     peg: pb.Peg
     #: An offset that is added to the pegged price, such as "-0.05".
-    peg_offset: str
+    peg_offset: DecimalValue
     #: Whether the pegged order is repriced as the book changes.
     floating: bool
     #: The quantity that an iceberg shows at a time.
-    display_quantity: str
+    display_quantity: DecimalValue
     #: Cancel the order unless this quantity trades at once.
-    min_quantity: str
+    min_quantity: DecimalValue
     #: When the order ends, in nanoseconds since the epoch; its time in force is GTD then, and no other may be given.
     expire_time: int
     #: Reject the order if it would trade at once.
@@ -64,9 +70,9 @@ class OrderTerms(TypedDict, total=False):
     #: Whether the order waits until the price has moved in its favour to ``stop_price``.
     take_profit: bool
     #: The price that a trade must reach before a ``trail`` starts to follow.
-    activation_price: str
+    activation_price: DecimalValue
     #: For a market order or an IOC limit order, the maximum notional to trade, instead of a quantity.
-    amount: str
+    amount: DecimalValue
     #: In a contract: the position that the order belongs to, in hedge mode.
     position_side: pb.PositionSide
     #: In a contract: the order may only reduce the position.
@@ -131,20 +137,20 @@ class WrittenRules(TypedDict, total=False):
 
     """
 
-    low_price: str
-    high_price: str
-    min_quantity: str
-    max_quantity: str
-    min_amount: str
-    max_amount: str
-    collar: str
-    band: str
-    static_band: str
-    reference_price: str
+    low_price: DecimalValue
+    high_price: DecimalValue
+    min_quantity: DecimalValue
+    max_quantity: DecimalValue
+    min_amount: DecimalValue
+    max_amount: DecimalValue
+    collar: DecimalValue
+    band: DecimalValue
+    static_band: DecimalValue
+    reference_price: DecimalValue
     cancel_beyond_band: bool
     positions: bool
     pro_rata: bool
-    min_share: str
+    min_share: DecimalValue
     top_order: bool
     price_steps: str
     reprice_post_only: bool
@@ -191,11 +197,11 @@ class LimitArguments(TypedDict, total=False):
     #: The maximum number of new orders and amendments in one second of the exchange's time.
     max_rate: int
     #: In one instrument: the maximum quantity of an order.
-    max_order_quantity: str
+    max_order_quantity: DecimalValue
     #: In one instrument: the maximum notional of an order.
-    max_order_amount: str
+    max_order_amount: DecimalValue
     #: In one instrument: the maximum position, long or short.  The instrument needs the rule ``positions``.
-    max_position: str
+    max_position: DecimalValue
 
 
 class LimitsChange(LimitArguments, total=False):
@@ -258,6 +264,14 @@ class ReportArguments(PageArguments, total=False):
     packed: bool
 
 
+_DECIMAL_SETTINGS: Final = frozenset(
+    name
+    for kind in (RuleArguments, LimitArguments)
+    for name, hint in get_type_hints(kind).items()
+    if hint == DecimalValue
+)
+
+
 def assets_of(instrument: pb.Instrument) -> dict[str, Any]:
     """The arguments of ``set_assets`` that an instrument has; none without assets."""
     if not instrument.HasField("assets"):
@@ -305,10 +319,45 @@ def set_client_id(message: Any, prefix: str, name: int | str) -> None:
 
 
 def decimal_text(field: str, value: object) -> str:
-    """A decimal string as it is; TypeError for a Decimal or a float, which has more than one way to be written."""
-    if not isinstance(value, str):
-        raise TypeError(f"{field}: {value!r} is {type(value).__name__}, not a decimal string such as '99.95'")
-    return value
+    """A string as it is, and a Decimal or an integer without exponent and trailing zeros.
+
+    Equal numbers get the same text, so that a request id recognizes its request.  Raises TypeError for a float, which
+    is inexact, and ValueError for a number that is not finite or has too many digits.
+    """
+    if isinstance(value, str):
+        return value
+    if isinstance(value, Decimal):
+        return _plain_text(field, value)
+    if isinstance(value, bool) or not isinstance(value, Integral):
+        kinds = "a decimal string such as '99.95', a Decimal or an int"
+        raise TypeError(f"{field}: {value!r:.40} is {type(value).__name__}, not {kinds}")
+    if abs(int(value)) >= 10**MAX_TEXT:
+        raise ValueError(f"{field}: the integer has more than {MAX_TEXT} digits")
+    return str(int(value))
+
+
+def _plain_text(field: str, number: Decimal) -> str:
+    if not number.is_finite():
+        raise ValueError(f"{field}: {number!s:.40} is not a finite number")
+    if not number:
+        return "0"
+    # Written out, 1E+999999999 would take a gigabyte.
+    if abs(number.adjusted()) < MAX_TEXT:
+        # Decimal.normalize() would round to the precision of the thread's context.
+        text = format(number, "f")
+        if "." in text:
+            text = text.rstrip("0").removesuffix(".")
+        if len(text) <= MAX_TEXT:
+            return text
+    raise ValueError(f"{field}: {number!s:.40} takes more than {MAX_TEXT} characters without an exponent")
+
+
+def with_decimal_texts(arguments: Mapping[str, object]) -> dict[str, Any]:
+    """Rules or limits in which each price, quantity and notional is a text.  Counts, rates and times stay integers."""
+    return {
+        name: decimal_text(name, value) if name in _DECIMAL_SETTINGS and value is not None else value
+        for name, value in arguments.items()
+    }
 
 
 def whole_number(field: str, value: Any, bits: int = 32) -> int:

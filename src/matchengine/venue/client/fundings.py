@@ -1,30 +1,50 @@
-"""Builders of instructions for :meth:`matchengine.ExchangeClient.fund`, with the arguments of the client's methods."""
+"""Builders of instructions for :meth:`matchengine.ExchangeClient.fund`, with the arguments of the client's methods.
+
+They raise TypeError or ValueError for a malformed argument.  With ``consume_invalid``, only the source and the number
+can raise: any other fault goes into the instruction, which ``fund(..., consume_invalid=True)`` then has refused.
+"""
 
 from __future__ import annotations
 
+from typing import Any, Final
+
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import decimal_text, whole_number
+from matchengine.venue.client.arguments import DecimalValue, decimal_text, whole_number
 
 __all__ = ["deposit", "post_withdrawal", "transfer", "void_withdrawal", "withdraw"]
 
+_MAX_FAULT_TEXT: Final = 200
 
-def deposit(account: int, asset: str, amount: str, *, source: str = "", number: int = 0) -> pb.Funding:
+
+def deposit(
+    account: int, asset: str, amount: DecimalValue, *, source: str = "", number: int = 0, consume_invalid: bool = False
+) -> pb.Funding:
     """Return an instruction to credit an account."""
-    return _moving(pb.FUNDING_KIND_DEPOSIT, account, asset, amount, source, number)
+    funding = _numbered(pb.FUNDING_KIND_DEPOSIT, source, number)
+    return _moving(funding, asset, amount, consume_invalid=consume_invalid, account=account)
 
 
 def transfer(
-    account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    account: int,
+    to_account: int,
+    asset: str,
+    amount: DecimalValue,
+    *,
+    source: str = "",
+    number: int = 0,
+    consume_invalid: bool = False,
 ) -> pb.Funding:
     """Return an instruction to move free funds to another account."""
-    funding = _moving(pb.FUNDING_KIND_TRANSFER, account, asset, amount, source, number)
-    funding.to_account = whole_number("to_account", to_account)
-    return funding
+    funding = _numbered(pb.FUNDING_KIND_TRANSFER, source, number)
+    return _moving(funding, asset, amount, consume_invalid=consume_invalid, account=account, to_account=to_account)
 
 
-def withdraw(account: int, asset: str, amount: str, *, source: str = "", number: int = 0) -> pb.Funding:
+def withdraw(
+    account: int, asset: str, amount: DecimalValue, *, source: str = "", number: int = 0, consume_invalid: bool = False
+) -> pb.Funding:
     """Return an instruction to lock free funds until the withdrawal is posted or voided."""
-    return _moving(pb.FUNDING_KIND_WITHDRAW, account, asset, amount, source, number)
+    funding = _numbered(pb.FUNDING_KIND_WITHDRAW, source, number)
+    return _moving(funding, asset, amount, consume_invalid=consume_invalid, account=account)
 
 
 def post_withdrawal(source: str, number: int) -> pb.Funding:
@@ -41,8 +61,17 @@ def _numbered(kind: pb.FundingKind, source: str, number: int) -> pb.Funding:
     return pb.Funding(kind=kind, source=source, number=whole_number("number", number, bits=64))
 
 
-def _moving(kind: pb.FundingKind, account: int, asset: str, amount: str, source: str, number: int) -> pb.Funding:
-    funding = _numbered(kind, source, number)
-    funding.account, funding.asset = whole_number("account", account), asset
-    funding.amount = decimal_text("amount", amount)
+def _moving(
+    funding: pb.Funding, asset: str, amount: DecimalValue, *, consume_invalid: bool, **accounts: int
+) -> pb.Funding:
+    """The numbered ``funding`` with its terms, or else with the reason why its fields cannot hold them."""
+    try:
+        terms: dict[str, Any] = {field: whole_number(field, account) for field, account in accounts.items()}
+        if not isinstance(asset, str | bytes):
+            raise TypeError(f"asset: {asset!r:.40} is {type(asset).__name__}, not a string")
+        funding.MergeFrom(pb.Funding(asset=asset, amount=decimal_text("amount", amount), **terms))
+    except (TypeError, ValueError) as error:
+        if not consume_invalid:
+            raise
+        funding.invalid = str(error)[:_MAX_FAULT_TEXT]
     return funding

@@ -58,7 +58,8 @@ _CARRIED: Final = (
     _DEFINITIONS
     | _AFTER_ALL
     | _methods(
-        OrderEntry="Fund FundWithOptions SetFrozen SetLimits SetManyLimits SetFees SetGrants ChangeGatewaySessions",
+        OrderEntry="Fund FundWithOptions FundConsumingInvalid SetFrozen SetLimits SetManyLimits SetFees "
+        "SetGrants ChangeGatewaySessions",
         Futures="SetRates SetExempt",
     )
 )

@@ -1,14 +1,15 @@
 """Requests about assets, funding, busts and freezes as packed batches, and their outcomes in words.
 
 Rules of this file.  What is wrong in a request by itself raises before anything is proposed, and so uses no number of a
-source.  Such a check gives the same result when the request is repeated at another leader: assets never change.
+source, unless the caller has asked for :mod:`.invalid_fundings`.  Such a check gives the same result when the request
+is repeated at another leader: assets never change.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.exchange import levels, money_codec
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
@@ -35,6 +36,9 @@ if TYPE_CHECKING:
     from matchengine.venue.journal.view import JournalView
 
 _DONE: Final = ("", "")
+#: In the place of the exchange's reason, for a fault that a packed request cannot have.
+_INVALID_INSTRUCTION: Final = "INVALID_INSTRUCTION"
+_MAX_FAULT_TEXT: Final = 200
 
 #: The rule behind each refusal; the names in braces are those that :func:`explain` gets.
 _RULES: Final = {
@@ -94,8 +98,12 @@ def find_asset(engine: MatchingEngine, field: str, symbol: str) -> Asset:
     """The asset with this symbol; NotFoundError if there is none."""
     asset = engine.find_asset(symbol)
     if asset is None:
-        raise NotFoundError(f"{field}: {symbol[:MAX_TEXT]!r} is not an asset (`matchengine asset add`)")
+        raise NotFoundError(_not_an_asset(field, symbol))
     return asset
+
+
+def _not_an_asset(field: str, symbol: str) -> str:
+    return f"{field}: {symbol[:MAX_TEXT]!r} is not an asset (`matchengine asset add`)"
 
 
 # --- assets --------------------------------------------------------------------------------
@@ -143,20 +151,65 @@ def explain_naming(
     """Why an instrument has not got its assets."""
     sizes = {"lot": format_quantity(instrument, 1), "step": format_amount(instrument, 1)}
     names = {"symbol": instrument.symbol, "base": assets.base, "quote": assets.quote}
-    return explain(engine, outcome, max_fee=assets.max_fee, **names, **sizes)
+    reason, text = explain(engine, outcome, max_fee=assets.max_fee, **names, **sizes)
+    if outcome.reason == Reason.UNITS_DO_NOT_FIT and (lacking := lacking_decimals(engine, instrument, assets)):
+        text += f"; {lacking}"
+    return reason, text
+
+
+def needed_decimals(size: str) -> int:
+    """How many decimals an asset needs for a lot, or for tick times lot."""
+    return len(size.partition(".")[2].rstrip("0"))
+
+
+def lacking_decimals(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> str:
+    """Which of an instrument's assets have too few decimals for its tick and lot, with the remedy; "" if none."""
+    facts = []
+    for symbol, size in (assets.base, format_quantity(instrument, 1)), (assets.quote, format_amount(instrument, 1)):
+        asset = engine.find_asset(symbol)
+        needed = needed_decimals(size)
+        if asset is not None and asset.decimals < needed:
+            facts.append(f"{symbol} needs {needed} decimal{'s' if needed > 1 else ''}, but has {asset.decimals}")
+    if not facts:
+        return ""
+    return f"{'; '.join(facts)}; decimals cannot change, so choose a larger tick or lot, or another asset"
 
 
 # --- funding -------------------------------------------------------------------------------
 
 
-def parse_fundings(engine: MatchingEngine, fundings: Sequence[pb.Funding]) -> list[FundingRequest]:
+class FundingFault(NamedTuple):
+    """What is wrong with the terms of a funding, as the fields of its outcome."""
+
+    reason: str
+    text: str
+
+    @property
+    def is_asset_unknown(self) -> bool:
+        """Whether the fault ends when the asset is added."""
+        return self.reason == Reason.UNKNOWN_ASSET.name
+
+
+def parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest:
+    """The request for a funding; raises InvalidArgumentError or NotFoundError."""
+    translated = translate(engine, funding)
+    if isinstance(translated, FundingFault):
+        raise (NotFoundError if translated.is_asset_unknown else InvalidArgumentError)(translated.text)
+    return translated
+
+
+def parse_fundings(
+    engine: MatchingEngine,
+    fundings: Sequence[pb.Funding],
+    parse: Callable[[MatchingEngine, pb.Funding], FundingRequest] = parse_funding,
+) -> list[FundingRequest]:
     """The requests for :func:`matchengine.exchange.money_codec.pack_funding`."""
     if not 0 < len(fundings) <= money_codec.MAX_REQUESTS:
         raise InvalidArgumentError(f"fundings: {len(fundings)} are not from 1 to {money_codec.MAX_REQUESTS}")
     requests: list[FundingRequest] = []
     try:
         for funding in fundings:
-            requests.append(_parse_funding(engine, funding))  # noqa: PERF401 - the error needs its position
+            requests.append(parse(engine, funding))  # noqa: PERF401 - the error needs its position
     except (InvalidArgumentError, NotFoundError) as error:
         raise type(error)(f"funding {len(requests)}: {error}" if len(fundings) > 1 else str(error)) from None
     return requests
@@ -176,38 +229,56 @@ def check_group(requests: Sequence[FundingRequest]) -> None:
             )
 
 
-def _parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest:
-    kind, source, number = int(funding.kind), funding.source, funding.number
-    if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
-        raise InvalidArgumentError(f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
-    if source or number or kind in ENDINGS:
-        check_name("source", source, MAX_NAME_BYTES)
-        if not number:
-            raise InvalidArgumentError(
-                f"number: 0 is not from 1 on; source {source} needs the number of the instruction"
-            )
+def translate(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest | FundingFault:
+    """The request, or what is wrong with its terms; InvalidArgumentError if its source or its number is invalid."""
+    _check_source(funding)
+    kind = int(funding.kind)
     if kind in ENDINGS:
-        return FundingRequest(kind, source, number)
-    if source == AUTO_SOURCE:
-        raise InvalidArgumentError(f"source: {source} is numbered by the exchange; choose another name")
+        return FundingRequest(kind, funding.source, funding.number)
+    if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
+        return FundingFault(_INVALID_INSTRUCTION, f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
+    if funding.invalid:
+        return FundingFault(_INVALID_INSTRUCTION, funding.invalid[:_MAX_FAULT_TEXT])
     to_account = funding.to_account if kind == MovementKind.TRANSFER else 0
     if kind == MovementKind.TRANSFER and to_account == funding.account:
-        raise InvalidArgumentError(f"to_account: {to_account} is the account that pays; a transfer needs another one")
-    asset = find_asset(engine, "asset", funding.asset)
-    units = _parse_amount(asset, funding.amount)
-    return FundingRequest(kind, source or AUTO_SOURCE, number, funding.account, asset.number, units, to_account)
+        text = f"to_account: {to_account} is the account that pays; a transfer needs another one"
+        return FundingFault(Reason.SAME_ACCOUNT.name, text)
+    asset = engine.find_asset(funding.asset)
+    if asset is None:
+        return unknown_asset(funding.asset)
+    units, reason = parse_units(funding.amount, asset.decimals, MAX_AMOUNT_UNITS - 1)
+    if reason:
+        return _invalid_amount(asset, funding.amount, reason)
+    source = funding.source or AUTO_SOURCE
+    return FundingRequest(kind, source, funding.number, funding.account, asset.number, units, to_account)
 
 
-def _parse_amount(asset: Asset, text: str) -> int:
-    units, reason = parse_units(text, asset.decimals, MAX_AMOUNT_UNITS - 1)
-    if not reason:
-        return units
+def _check_source(funding: pb.Funding) -> None:
+    is_ending = funding.kind in ENDINGS
+    if not (funding.source or funding.number or is_ending):
+        return
+    check_name("source", funding.source, MAX_NAME_BYTES)
+    if not funding.number:
+        raise InvalidArgumentError(
+            f"number: 0 is not from 1 on; source {funding.source} needs the number of the instruction"
+        )
+    if funding.source == AUTO_SOURCE and not is_ending:
+        raise InvalidArgumentError(f"source: {AUTO_SOURCE} is numbered by the exchange; choose another name")
+
+
+def unknown_asset(symbol: str) -> FundingFault:
+    """The fault of a funding whose asset does not exist."""
+    return FundingFault(Reason.UNKNOWN_ASSET.name, _not_an_asset("asset", symbol))
+
+
+def _invalid_amount(asset: Asset, text: str, reason: Reason) -> FundingFault:
     rules = {
         Reason.QUANTITY_MALFORMED: "is not a decimal number such as 1000 or 0.5",
         Reason.QUANTITY_TOO_PRECISE: f"has more than the {asset.decimals} decimals of {asset.symbol}",
         Reason.QUANTITY_OVERFLOW: f"is not below {MAX_AMOUNT_UNITS // 10**asset.decimals} {asset.symbol}",
     }
-    raise InvalidArgumentError(f"amount: {text[:MAX_TEXT]!r} {rules.get(reason, 'is not above 0')}")
+    rule = rules.get(reason, "is not above 0")
+    return FundingFault(Reason.INVALID_AMOUNT.name, f"amount: {text[:MAX_TEXT]!r} {rule}")
 
 
 def wire_outcome(engine: MatchingEngine, request: FundingRequest, outcome: MoneyOutcome) -> pb.FundingOutcome:

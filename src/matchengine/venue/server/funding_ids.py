@@ -25,14 +25,19 @@ if TYPE_CHECKING:
 
 
 async def fund_once(
-    node: RaftNode, requests: SessionRequests, ids: IdAdmission, request: pb.FundWithOptionsRequest, packed: bytes
+    node: RaftNode,
+    requests: SessionRequests,
+    ids: IdAdmission,
+    request: pb.FundWithOptionsRequest,
+    packed: bytes,
+    contents: bytes,
 ) -> tuple[SessionAnswer, bool]:
-    """The first answer to the request's id, and whether that answer is to another batch than ``packed``."""
+    """The first answer to the request's id, and whether that answer is to a request with other ``contents``."""
     await require_level(node, "request_id", library=DEADLINES)
     identity = caller_identity()
     # The cluster scopes every key to the first account of its batch.
     name = private_name(identity, key_name(f"{identity}/funding/{first_account(packed)}", request.request_id))
-    checksum = checksum_of(packed)
+    checksum = checksum_of(contents)
     first = sessions_of(node).first_answer(name)
     if first is None:
         propose = partial(requests.propose, request, packed, new_key(node, name, checksum))

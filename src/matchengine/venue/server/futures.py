@@ -29,13 +29,14 @@ from matchengine.replication.server.errors import unary
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.util.answers import whole
 from matchengine.v1 import futures_pb2 as pb
+from matchengine.v1.exchange_pb2 import InstrumentAssets
 from matchengine.v1.futures_pb2_grpc import FuturesServicer, add_FuturesServicer_to_server
 from matchengine.venue.server.accounts import require_account
 from matchengine.venue.server.carried_calls import CallRequests
 from matchengine.venue.server.catching_up import CatchingUp
-from matchengine.venue.server.funding import find_asset
+from matchengine.venue.server.funding import find_asset, lacking_decimals
 from matchengine.venue.server.futures_views import page_of_positions, wire_contract, wire_wallet
-from matchengine.venue.server.instrument_rules import pack_instrument
+from matchengine.venue.server.instrument_rules import pack_instrument, parse_instrument
 from matchengine.venue.server.leases import Leases
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of
@@ -87,6 +88,10 @@ class FuturesService(FuturesServicer):
             response.text = _LISTING_RULES.get(reason, "").format(
                 symbol=request.symbol, tick_size=request.tick_size, lot_size=request.lot_size, asset=request.terms.asset
             )
+            if reason == Reason.UNITS_DO_NOT_FIT:
+                contract = parse_instrument(request.symbol, request.tick_size, request.lot_size)
+                if lacking := lacking_decimals(engine, contract, InstrumentAssets(quote=request.terms.asset)):
+                    response.text += f"; {lacking}"
         return response
 
     @unary

@@ -345,9 +345,14 @@ class OrderEntryService(OrderEntryServicer):
     async def ChangeInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
         """Give an instrument another tick and lot size."""
         await self._prepare(request, "changes of instruments", machine=RELISTING)
-        listed = find_instrument(engine_of(self._node), request.symbol)
+        engine = engine_of(self._node)
+        listed = find_instrument(engine, request.symbol)
         tick, lot = request.tick_size or format_price(listed, 1), request.lot_size or format_quantity(listed, 1)
-        return await self._define(request, pack_instrument(request.symbol, tick, lot, Listing.CHANGE))
+        response = await self._define(request, pack_instrument(request.symbol, tick, lot, Listing.CHANGE))
+        if response.reason == Reason.UNITS_DO_NOT_FIT.name:
+            changed = parse_instrument(request.symbol, tick, lot)
+            response.text = funding.lacking_decimals(engine, changed, wire_instrument(engine, listed).assets)
+        return response
 
     @unary
     async def DelistInstrument(self, request: pb.DelistInstrumentRequest) -> pb.AddInstrumentResponse:
