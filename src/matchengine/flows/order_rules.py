@@ -85,7 +85,8 @@ class OrderRules:
             raise ValueError(f"{field}: {self.quantity_text(lots)} is {rule} at {self.price_text(price)}")
 
     def _parse(self, field: str, text: str, parse: Callable[[Instrument, str], tuple[int, Reason]], step: str) -> int:
-        number, reason = parse(self.instrument, decimal_text(field, text))
+        text = decimal_text(field, text)
+        number, reason = parse(self.instrument, text)
         if not number:
             rules = {
                 "MALFORMED": "is not a decimal number such as 1000 or 0.5",

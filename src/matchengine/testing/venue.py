@@ -18,6 +18,7 @@ from datetime import datetime
 from decimal import Decimal
 from functools import partial
 from importlib import import_module
+from numbers import Integral
 from pathlib import Path
 from typing import Any, Final, Self, TypeAlias, TypeVar
 
@@ -39,6 +40,7 @@ from matchengine.util import interruptible, real_time
 from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.scratch import scratch_directory
 from matchengine.util.user_files import expand_home
+from matchengine.venue.client.arguments import decimal_text
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.venue_file.reading import read_venue
@@ -249,7 +251,7 @@ class Venue:
 
         Users' orders stay, and trade if the new orders cross them.  Otherwise the last price does not change.
         """
-        self._call(self._venue.controls.set_book(symbol, _texts(bids), _texts(asks)))
+        self._call(self._venue.controls.set_book(symbol, _texts("bids", bids), _texts("asks", asks)))
 
     def move_price(self, symbol: str, price: Number, *, gap: bool = False) -> None:
         """Trade up or down to ``price``, and place the venue's own orders around it.
@@ -257,7 +259,7 @@ class Venue:
         Limit orders along the way are filled.  Stop orders fill at their stop prices, or with ``gap`` at the new price.
         The same holds for liquidations.
         """
-        self._call(self._venue.controls.move_price(symbol, _texts(price), gap=gap))
+        self._call(self._venue.controls.move_price(symbol, _texts("price", price), gap=gap))
 
     def fill(self, order_id: int | str, quantity: Number | None = None) -> None:
         """Move the price to a resting order and fill ``quantity`` of it, by default the whole remainder.
@@ -271,7 +273,7 @@ class Venue:
                     f"order_id: {order_id[:40]!r} is not the number that the exchange assigned to an order"
                 )
             order_id = int(order_id)
-        self._call(self._venue.controls.fill(order_id, _texts(quantity)))
+        self._call(self._venue.controls.fill(order_id, _texts("quantity", quantity)))
 
     def halt(self, symbol: str) -> None:
         """Halt trading.  New orders are rejected, and open ones stay and can be cancelled."""
@@ -283,11 +285,11 @@ class Venue:
 
     def set_mark(self, symbol: str, price: Number | None = None) -> None:
         """Pin a contract's mark price, while the book and the last price stay.  Without a price, end the pin."""
-        self._call(self._venue.controls.set_mark(symbol, _texts(price)))
+        self._call(self._venue.controls.set_mark(symbol, _texts("price", price)))
 
     def set_funding_rate(self, symbol: str, rate: Number) -> None:
         """Set the fraction of their notional that longs pay to shorts at each funding time, such as ``"0.0001"``."""
-        self._call(self._venue.controls.set_funding_rate(symbol, _texts(rate)))
+        self._call(self._venue.controls.set_funding_rate(symbol, _texts("rate", rate)))
 
     def now(self) -> datetime:
         """Return the market's time, in UTC."""
@@ -493,11 +495,11 @@ class Venue:
             self.on_progress(event.text)
 
 
-def _texts(value: Any) -> Any:
+def _texts(field: str, value: Any) -> Any:
     """Integers and Decimals as decimal strings, also in lists.  The controls name anything else that is no string."""
-    if isinstance(value, int | Decimal):
-        return format(Decimal(value), "f")
-    return [*map(_texts, value)] if isinstance(value, list | tuple) else value
+    if isinstance(value, Integral | Decimal):
+        return decimal_text(field, value)
+    return [_texts(field, each) for each in value] if isinstance(value, list | tuple) else value
 
 
 def _print_progress(line: str) -> None:

@@ -11,7 +11,7 @@ from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2
 from matchengine.venue.client.administration import AdministrationClient
-from matchengine.venue.client.arguments import decimal_text, whole_number
+from matchengine.venue.client.arguments import DecimalValue, decimal_text, whole_number
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
 
 _FUTURES: Final = futures_pb2.DESCRIPTOR.services_by_name["Futures"]
@@ -61,17 +61,17 @@ class FuturesClient(AdministrationClient):
     async def list_contract(
         self,
         symbol: str,
-        tick_size: str,
-        lot_size: str,
+        tick_size: DecimalValue,
+        lot_size: DecimalValue,
         *,
         asset: str,
         fund_account: int,
         fee_account: int = 0,
         maker_fee: int = 200,
         taker_fee: int = 500,
-        min_notional: str = "",
+        min_notional: DecimalValue = "",
         funding_hours: int = 8,
-        brackets: Iterable[tuple[str, int, int]] = DEFAULT_BRACKETS,
+        brackets: Iterable[tuple[DecimalValue, int, int]] = DEFAULT_BRACKETS,
     ) -> None:
         """List a perpetual contract that is settled in ``asset``, or give a listed one other terms.
 
@@ -105,7 +105,7 @@ class FuturesClient(AdministrationClient):
         )
         await self._operate("ListContract", request, f"{symbol} may still be listed")
 
-    async def set_mark(self, symbol: str, price: str, *, replacing: str = "") -> None:
+    async def set_mark(self, symbol: str, price: DecimalValue, *, replacing: DecimalValue = "") -> None:
         """Pin a contract's mark price, or with ``""`` let it follow the last price; raises RefusedError if invalid.
 
         From machine level 11 on, a pin at another price than ``replacing`` stays.  So a program that feeds marks does
@@ -116,7 +116,7 @@ class FuturesClient(AdministrationClient):
         )
         await self._operate("SetRates", request, f"the mark of {symbol} may still be set")
 
-    async def set_funding_rate(self, symbol: str, rate: str) -> None:
+    async def set_funding_rate(self, symbol: str, rate: DecimalValue) -> None:
         """Set the fraction of their notional that longs pay shorts at each funding; raises RefusedError if invalid."""
         request = futures_pb2.SetRatesRequest(symbol=symbol, funding_rate=decimal_text("rate", rate))
         await self._operate("SetRates", request, f"the funding rate of {symbol} may still be set")
@@ -165,7 +165,7 @@ class FuturesClient(AdministrationClient):
     async def move_margin(
         self,
         symbol: str,
-        amount: str,
+        amount: DecimalValue,
         *,
         position_side: pb.PositionSide = pb.POSITION_SIDE_BOTH,
         account: int | None = None,
@@ -177,7 +177,9 @@ class FuturesClient(AdministrationClient):
             pb.Command(symbol=symbol, move_margin=move), f"margin of {amount} in {symbol}", account, request_id
         )
 
-    async def futures_transfer(self, amount: str, *, account: int | None = None, request_id: str | None = None) -> None:
+    async def futures_transfer(
+        self, amount: DecimalValue, *, account: int | None = None, request_id: str | None = None
+    ) -> None:
         """Move an amount from the spot balance to the futures wallet, or back if it is below 0.
 
         Raises RefusedError if the account does not have that much to spare.

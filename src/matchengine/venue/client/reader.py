@@ -23,6 +23,7 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.futures_pb2_grpc import FuturesStub
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client.arguments import (
+    DecimalValue,
     Duration,
     PageArguments,
     ReportArguments,
@@ -247,7 +248,7 @@ class ExchangeReader:
             lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=self._timeout_s)
         )
 
-    async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
+    async def quote(self, symbol: str, side: pb.Side, quantity: DecimalValue) -> pb.QuoteResponse:
         """Return the price at which ``quantity`` could be bought or sold now."""
         request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
         return await self._reads.read(lambda stub: stub.Quote(request, timeout=self._timeout_s))
