@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from exchange_tools import rules_batch, terms
+from exchange_tools import batch, limits_batch, rules_batch, terms
 from random_batches import BANDS, DAY, EDGES, FEES, FOK, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
 
-from matchengine.exchange.codec import Conditions, pack_batch_header
+from matchengine.exchange.codec import CommandRecord, Conditions, pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
 from matchengine.exchange.levels import (
+    ACCOUNT_FEES,
     BALANCES,
     CONDITIONS,
     KEPT_CHOICES,
@@ -26,6 +27,7 @@ from matchengine.exchange.money_codec import (
 )
 from matchengine.exchange.types import (
     A_DAY,
+    NO_OWN_RATE,
     WHOLE_RATE,
     AttributeFlag,
     CommandType,
@@ -212,6 +214,33 @@ class MoneyMarket(Market):
             yield self._administration(engine), max(time - self.pick((0, 5 * self.pace, A_DAY)), 0)
         if engine.level >= BALANCES and self.recorded and self.chance.random() < 0.2:
             yield from ((packed, time) for packed in self._bust())
+        if engine.level >= ACCOUNT_FEES and self.chance.random() < 0.3:
+            yield from ((packed, time) for packed in self._own_rates())
+        if engine.level >= ACCOUNT_FEES and self.chance.random() < 0.02:
+            yield from ((packed, time) for packed in self._other_fee_terms(engine))
+
+    def _own_rates(self):
+        """Batches that set or remove the fee rates of some accounts, whatever orders those have open."""
+        rates = (NO_OWN_RATE, 0, 1, self.max_fee // 7, self.max_fee, self.max_fee, self.max_fee + 1)
+        rebates = (-1, -self.max_fee // 2, -WHOLE_RATE)
+        for account in self._some(self.accounts, 3):
+            maker = Limit.MAKER_FEE, self.pick(EDGES if self._is_odd() else rates + rebates)
+            taker = Limit.TAKER_FEE, self.pick(EDGES if self._is_odd() else rates)
+            limits = self.pick(([maker], [taker], [maker, taker]))
+            yield limits_batch(account, *limits, instrument=self.pick(self.instruments))
+
+    def _other_fee_terms(self, engine):
+        """Batches that empty a book, and change its maximum rate and its fee mode under the accounts' own rates."""
+        number = self.instruments[0]
+        assets = engine.instrument_assets(number) if number <= len(engine.instruments) else None
+        if assets is None:
+            return
+        cancels = (CommandRecord(CommandType.CANCEL_ALL, instrument=number, account=each) for each in self.accounts)
+        yield batch(*(cancel.pack() for cancel in cancels))
+        yield rules_batch((Rule.MAKER_FEE, 0), (Rule.TAKER_FEE, 0), instrument=number)
+        max_fee = self.pick((self.max_fee // 5, self.max_fee))
+        is_received = self.chance.random() < 0.3
+        yield pack_naming(AssetNaming(number, assets.base, assets.quote, assets.fee_account, max_fee, is_received))
 
     def _bust(self):
         """Of any trade, also one that is busted already, or whose instrument has changed."""

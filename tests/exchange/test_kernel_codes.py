@@ -17,6 +17,7 @@ CODES = {
 #: C has one namespace for the members of all enumerations.
 PREFIXES = {"ExecType": "EXEC_", "OrdStatus": "STATUS_", "Trail": "TRAIL_", "Peg": "PEG_", "Liquidity": "LIQUIDITY_"}
 PREFIXES["MovementKind"] = "MOVEMENT_"
+PREFIXES["Limit"] = "OWN_"
 MODULES = (types, layout, levels, client_ids, full_reports, recent_trades, snapshot, snapshot_records)
 
 
@@ -35,7 +36,8 @@ def test_every_number_is_that_of_its_name():
 
 def test_the_kernel_knows_all_commands_rules_limits_and_phases():
     for enum in ("CommandType", "OrdType", "TimeInForce", "OrderFlag", "AttributeFlag", "Phase", "Rule", "Limit"):
-        assert set(CODES[enum]) == set(_python(enum).__members__)
+        names = {name.removeprefix(PREFIXES.get(enum, "")) for name in CODES[enum]}
+        assert names == set(_python(enum).__members__)
 
 
 def test_the_numbers_of_64_bits_are_equal_too():

@@ -36,8 +36,9 @@
                  | i64 hold price
     limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
     positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6
-                 | i32 fee rounding | base fees)*; the last sum, the fees in the quote asset, is signed
+                 | i32 fee rounding | base fees | own rates)*; the last sum, the fees in the quote asset, is signed
     base fees  = signed sum of 24 bytes | u8 whether they are summed; from format 13 on
+    own rates  = i32 maker rate | i32 taker rate, each -2^31 for none; from format 14 on
     timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
     endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
@@ -74,7 +75,7 @@ from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
-from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
+from matchengine.exchange.bounds import HIGHEST_LIMITS, OWN_RATES, is_rule_value
 from matchengine.exchange.calendars import Calendars
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
@@ -83,7 +84,7 @@ from matchengine.exchange.instruments import Instrument, InstrumentTable, defini
 from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
 from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, RecentTrade
-from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, WHOLE_RATE, Limit, Rule
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, NO_OWN_RATE, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
 #: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
@@ -146,7 +147,8 @@ def position_layout(level: int) -> Struct:
     """The record of a position."""
     sums = f"{SUM_BYTES}s" * (6 if level >= levels.BALANCES else 5)
     base_fees = f"{SUM_BYTES}sB" if level >= levels.PROFIT_TOTALS else ""
-    return Struct("<IIqqq" + sums + _fee_rounding(level) + base_fees)
+    own_rates = "ii" if level >= levels.ACCOUNT_FEES else ""
+    return Struct("<IIqqq" + sums + _fee_rounding(level) + base_fees + own_rates)
 
 
 def _flags(level: int) -> str:
@@ -330,11 +332,11 @@ class ExchangeSnapshotReader:
             limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
             quote_fees = int.from_bytes(b"".join(fields[8:9]), "little", signed=True)
             base_fees = int.from_bytes(b"".join(fields[10:11]), "little", signed=True)
-            has_base_fees = sum(fields[11:])
+            has_base_fees = sum(fields[11:12])
             if has_base_fees > 1 or abs(base_fees) > (_MAX_SUM if has_base_fees else 0):
                 raise ValueError(f"snapshot: account {account} cannot have these base fees in instrument {instrument}")
             numbers = *sums, *limits, quote_fees, sum(fields[9:10]), base_fees, bool(has_base_fees)
-            position = Position(*numbers)
+            position = Position(*numbers, *self._own_rates(account, fields[12:]))
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
             is_rounded = 0 <= position.fee_rounding < WHOLE_RATE and position.exact_fees >= 0
@@ -342,6 +344,13 @@ class ExchangeSnapshotReader:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
             yield account, instrument, position
+
+    def _own_rates(self, account: int, rates: list[int]) -> Iterator[int | None]:
+        """The maker rate and the taker rate, if the level has them.  They need not fit the instrument's assets."""
+        for rule, rate in zip(OWN_RATES.values(), rates, strict=False):
+            if rate != NO_OWN_RATE and not is_rule_value(rule, rate, self.level):
+                raise ValueError(f"snapshot: account {account} cannot have the fee rate {rate}")
+            yield None if rate == NO_OWN_RATE else rate
 
     def client_ids(self) -> Iterator[bytes]:
         """Blocks of the records of all client ids that are texts."""

@@ -4,7 +4,7 @@
 modules of inline functions, which are compiled into it.  Each imports only those above it in this list:
 
 * data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
-* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``
+* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``, ``fee_rates``
 * the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
   ``check``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``

@@ -3,7 +3,7 @@
 from cpython.bytes cimport PyBytes_AsString
 from libc.stdint cimport INT64_MAX, int64_t, uint32_t
 
-from matchengine.exchange.kernel cimport book, load, names, rules
+from matchengine.exchange.kernel cimport book, fee_rates, load, names, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport next_member
 from matchengine.exchange.kernel.pool cimport take_blank_row
@@ -87,13 +87,16 @@ cdef inline int post(State* state, uint32_t account, uint32_t asset, free_change
     return 0
 
 
-cdef inline int set_position(Position* row, position) except -1:
+cdef inline int set_position(State* state, uint32_t slot, position) except -1:
+    cdef Position* row = position_at(state, slot)
     row.lots[BUY], row.notionals[BUY] = _sum(position.bought), _sum(position.bought_amount)
     row.lots[SELL], row.notionals[SELL] = _sum(position.sold), _sum(position.sold_amount)
     row.fees, row.fee_rounding, row.quote_fees = _sum(position.fees), position.fee_rounding, _sum(position.quote_fees)
     row.max_order_quantity, row.max_order_notional = position.max_order_quantity, position.max_order_amount
     row.max_position = position.max_position
     row.base_fees, row.has_base_fees = _sum(position.base_fees), position.has_base_fees
+    fee_rates.set_own(state, row, MAKER_FEE, NO_OWN_RATE if position.maker_fee is None else position.maker_fee)
+    fee_rates.set_own(state, row, TAKER_FEE, NO_OWN_RATE if position.taker_fee is None else position.taker_fee)
     return 0
 
 

@@ -6,7 +6,7 @@
 
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, money, names, pegs, reserve, rules, tally
+from matchengine.exchange.kernel cimport book, fee_rates, money, names, pegs, reserve, rules, tally
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -199,9 +199,7 @@ cdef inline bint _has_time_in_force(const Command* command, int level) noexcept:
 
 
 cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time, int level) noexcept:
-    cdef Attributes others = given[0]
-    others.flags &= ~BY_AMOUNT
-    if given.flags & BY_AMOUNT and (ord_type(command) != MARKET or time_in_force(command) == FOK or has_any(&others)):
+    if given.flags & BY_AMOUNT and not _can_be_by_amount(command, given, level):
         return TERMS_NOT_ALLOWED
     if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0):
         return INVALID_STOP_PRICE
@@ -223,6 +221,16 @@ cdef inline uint8_t _attributes(const Command* command, const Attributes* given,
     if given.expire_time <= time if time_in_force(command) == GTD else given.expire_time != 0:
         return INVALID_EXPIRE_TIME
     return 0 if _has_valid_peg(command, given) else INVALID_PEG
+
+
+cdef inline bint _can_be_by_amount(const Command* command, const Attributes* given, int level) noexcept:
+    cdef Attributes others = given[0]
+    others.flags &= ~BY_AMOUNT
+    if has_any(&others):
+        return False
+    if ord_type(command) == LIMIT:
+        return time_in_force(command) == IOC and level >= LIMITED_AMOUNTS
+    return ord_type(command) == MARKET and time_in_force(command) != FOK
 
 
 cdef inline bint _has_valid_flags(const Command* command, const Attributes* given, int level) noexcept:
@@ -290,7 +298,7 @@ cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument, u
     # If the account has the amount but not the fee on top, the fee comes out of the amount.
     if assets.base and state.command.side == BUY and state.level >= PAYABLE_ORDERS:
         free = balance_at(state, names.find_balance(state, account, assets.quote)).free
-        most = money.affordable(assets, instrument.rules[TAKER_FEE], free, 0, 1)
+        most = money.affordable(assets, fee_rates.charged(state, instrument, account, TAKER_FEE), free, 0, 1)
         if money.amount_of(assets, 1, state.budget) <= free and price <= most < state.budget:
             state.budget = most
     state.command.quantity = state.budget // price
@@ -513,24 +521,26 @@ cdef inline uint8_t _funds_of_new(
         state.paying = names.find_balance(state, account, names.paying_asset(instrument, command.side))
         if position:
             position_at(state, position).paying[command.side] = state.paying
-    if command.side == SELL or command.price or stop:
+    if command.side == SELL or (command.price and not state.attributes.flags & BY_AMOUNT) or stop:
         needed = money.hold(
             &instrument.assets, command.side, command.price or stop, command.quantity, book.first_rounding(state)
         )
     elif state.attributes.peg:
         return PRICE_ZERO  # it would follow the book to any price
     else:
-        needed = _first_cost(state, instrument, command.quantity)
+        needed = _first_cost(state, instrument, account, command.quantity)
     return _funds(state, larger(needed, leg), balance_at(state, state.paying).free + leg)
 
 
-cdef inline uint128_t _first_cost(const State* state, const Instrument* instrument, int64_t lots) noexcept:
-    """A market buy holds nothing, and buys while the money lasts.  It needs that at the first price."""
+cdef inline uint128_t _first_cost(
+    const State* state, const Instrument* instrument, uint32_t account, int64_t lots
+) noexcept:
+    """A market buy or a buy by amount holds nothing, and buys while the money lasts.  It needs this much at first."""
     cdef int64_t price = instrument.last_price or (1 if state.level >= PAYABLE_ORDERS else 0)
     if rules.is_continuous(instrument):
         price = best_price(state, instrument, SELL)
     cdef uint128_t amount = money.amount_of(&instrument.assets, price, lots)
-    return money.cost(&instrument.assets, amount, instrument.rules[TAKER_FEE], 0)
+    return money.cost(&instrument.assets, amount, fee_rates.charged(state, instrument, account, TAKER_FEE), 0)
 
 
 cdef inline int64_t new_hold_price(const State* state, const Order* order) noexcept:
@@ -546,7 +556,7 @@ cdef inline uint8_t _funds_of_replace(
     cdef uint128_t leg = reserve.leg_hold(state, order), held = larger(reserve.own_hold(state, order), leg)
     cdef uint128_t needed = larger(money.hold(&instrument.assets, order.side, price, leaves, order.fee_rounding), leg)
     if order.side == BUY and not price and leaves > order.leaves and state.level >= PAYABLE_ORDERS:
-        needed = _first_cost(state, instrument, leaves)
+        needed = _first_cost(state, instrument, order.account, leaves)
     return _funds(state, needed, balance_at(state, order.balance).free + held)
 
 
@@ -697,17 +707,27 @@ cdef inline uint8_t set_rule(const State* state) noexcept:
 
 
 cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
-    cdef uint8_t reason = _address(state, True), limit = state.command.side
-    cdef int64_t most = 1 if limit == BLOCKED else UINT32_MAX if limit == GROUP else INT64_MAX
+    cdef uint8_t reason = _address(state, True)
     if reason:
         return reason
-    if not (MAX_ORDER_QUANTITY <= limit <= MAX_POSITION if state.command.instrument else BLOCKED <= limit <= MAX_RATE):
-        return INVALID_LIMIT
-    if not 0 <= state.command.price <= most:
+    if not _is_limit(state):
         return INVALID_LIMIT
     if _is_delisted(state):
         return INSTRUMENT_DELISTED
     return TOO_MANY_ACCOUNTS if is_one_too_many(state, account) else 0
+
+
+cdef inline bint _is_limit(const State* state) noexcept:
+    """Whether the command can set its limit to its value.  An account can have the rates that its instrument could."""
+    cdef uint8_t limit = state.command.side
+    cdef int64_t value = state.command.price
+    cdef int64_t most = 1 if limit == BLOCKED else UINT32_MAX if limit == GROUP else INT64_MAX
+    cdef int fee = fee_rates.replaced_rule(limit)
+    if not state.command.instrument:
+        return BLOCKED <= limit <= MAX_RATE and 0 <= value <= most
+    if fee and state.level >= ACCOUNT_FEES:
+        return value == NO_OWN_RATE or fits_assets(instrument_at(state, state.command.instrument), fee, value)
+    return MAX_ORDER_QUANTITY <= limit <= MAX_POSITION and value >= 0
 
 
 cdef inline bint _is_rule(const State* state, const Instrument* instrument) noexcept:

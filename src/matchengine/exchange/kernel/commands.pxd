@@ -7,7 +7,8 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, tally, triggers,
+    auction, book, check, fee_rates, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, tally,
+    triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
@@ -216,6 +217,9 @@ cdef inline void _give_terms(State* state, Order* order) noexcept:
     if order.description.parts & HAS_ATTRIBUTES:
         book.own_terms(state, order).sent = given[0]
         terms_of(state, order).display = given.display
+    # A hold at the limit would be more than the amount, so an account could not spend its whole balance.
+    if given.flags & BY_AMOUNT and order.side == BUY:
+        order.marks |= HOLDS_NOTHING
     # There may be no closing auction today, and an order for the close is not for that of another day.
     if lasting in (DAY, AT_THE_CLOSE) and state.level >= TRADING_DAYS:
         book.mark_for_the_day(state, order)
@@ -404,9 +408,14 @@ cdef inline void _set_limit(State* state) noexcept:
         return
     cdef uint32_t slot = names.add_account(state, command.account), position
     cdef Account* account = names.listed_account(state, slot)
+    cdef int fee
     if command.instrument:
         position = names.add_position(state, slot, command.instrument)
-        names.position_limit(position_at(state, position), command.side)[0] = command.price
+        fee = fee_rates.replaced_rule(command.side)
+        if fee:
+            fee_rates.set_own(state, position_at(state, position), fee, command.price)
+        else:
+            names.position_limit(position_at(state, position), command.side)[0] = command.price
         reserve.begin_count(state, position)
     else:
         names.account_limit(account, command.side)[0] = command.price

@@ -6,7 +6,7 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, match, money, names, pegs
+from matchengine.exchange.kernel cimport book, fee_rates, match, money, names, pegs
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level, level_at, next_member
 from matchengine.exchange.kernel.records cimport smaller
@@ -124,7 +124,7 @@ cdef inline void _add_cheapest(State* state) noexcept:
     cdef const Order* taker = order_at(state, state.taker.order)
     cdef const Instrument* instrument = instrument_at(state, taker.instrument)
     cdef uint32_t* cheapest = &check.order
-    cdef int64_t price = order_at(state, check.order).price, other, lots
+    cdef int64_t price = order_at(state, check.order).price, other, lots, rate
     cdef uint32_t slot = instrument.groups[SELL], visited = 0
     cdef Group* group
     while slot:
@@ -144,11 +144,8 @@ cdef inline void _add_cheapest(State* state) noexcept:
         check.amount = smaller(check.amount + money.amount_of(&instrument.assets, price, lots), MAX_AMOUNT_UNITS)
         check.wanted -= lots
     if not check.wanted:
-        _decide(
-            state,
-            money.cost(&instrument.assets, check.amount, instrument.rules[TAKER_FEE], 0)
-            <= balance_at(state, taker.balance).free,
-        )
+        rate = fee_rates.charged(state, instrument, taker.account, TAKER_FEE)
+        _decide(state, money.cost(&instrument.assets, check.amount, rate, 0) <= balance_at(state, taker.balance).free)
 
 
 cdef inline void _decide(State* state, bint can_fill) noexcept:

@@ -139,6 +139,8 @@ cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) n
         (<SavedBaseFees*> extend(out, sizeof(SavedBaseFees)))[0] = SavedBaseFees(
             position.base_fees, position.has_base_fees
         )
+    if state.level >= ACCOUNT_FEES:
+        (<SavedOwnRates*> extend(out, sizeof(SavedOwnRates)))[0] = SavedOwnRates(position.maker_fee, position.taker_fee)
     return slot + 1 if slot < state.pools.positions.count else 0
 
 

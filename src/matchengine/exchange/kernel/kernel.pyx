@@ -193,7 +193,7 @@ cdef class Kernel:
                     if position is None:
                         return False
                     if is_changing:
-                        admin.set_position(position_at(state, slot), position)
+                        admin.set_position(state, slot, position)
                         names.move_position(state, slot, new)
                 if not slot % PIECE:
                     yield
@@ -285,7 +285,7 @@ cdef class Kernel:
         if slot:
             old = _position_of(position_at(&self.state, slot))
             new = positions.unbooked(old, side, lots, notional, exact_fee, quote_fee, base_fee)
-            admin.set_position(position_at(&self.state, slot), new)
+            admin.set_position(&self.state, slot, new)
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -348,7 +348,7 @@ cdef class Kernel:
             yield
         for number, instrument, position in reader.positions():
             slot = names.add_position(state, names.open_account(state, number), instrument)
-            admin.set_position(position_at(state, slot), position)
+            admin.set_position(state, slot, position)
             position_at(state, slot).is_complete = True
             yield
 

@@ -2,7 +2,7 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, money, names, pegs, report, reserve, rules, settle
+from matchengine.exchange.kernel cimport book, fee_rates, money, names, pegs, report, reserve, rules, settle
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
 from matchengine.exchange.kernel.pegs cimport Quote
@@ -134,14 +134,15 @@ cdef inline int64_t _max_at(State* state, const Instrument* instrument, Order* o
 
 cdef inline bint pays_as_it_goes(const Order* order) noexcept:
     """Whether a taker holds nothing."""
-    return order.balance and order.side == BUY and not order.price
+    return order.balance and order.side == BUY and (not order.price or order.marks & HOLDS_NOTHING)
 
 
 cdef inline int64_t _payable(
     const State* state, const Instrument* instrument, const Order* order, int64_t price
 ) noexcept:
     cdef uint128_t free = balance_at(state, order.balance).free
-    return money.affordable(&instrument.assets, instrument.rules[TAKER_FEE], free, money.prepaid_by(order), price)
+    cdef int64_t rate = fee_rates.charged(state, instrument, order.account, TAKER_FEE)
+    return money.affordable(&instrument.assets, rate, free, money.prepaid_by(order), price)
 
 
 cdef inline bint _may_trade(const State* state, const Instrument* instrument, uint8_t side, int64_t key) noexcept:

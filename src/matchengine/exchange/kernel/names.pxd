@@ -120,6 +120,7 @@ cdef inline uint32_t add_position(State* state, uint32_t account, uint32_t instr
     if not slot:
         slot = take_blank_row(&state.pools.positions)
         position_at(state, slot).account, position_at(state, slot).instrument = account, instrument
+        position_at(state, slot).maker_fee = position_at(state, slot).taker_fee = NO_OWN_RATE
         position_at(state, slot).older = account_at(state, account).newest_position
         account_at(state, account).newest_position = slot
         add_to_index(&state.positions_by_owner, slot, code_of(state, account, instrument))
@@ -183,7 +184,7 @@ cdef inline int64_t limit_value(Account* account, int limit) noexcept:
 
 
 cdef inline int64_t* position_limit(Position* position, int limit) noexcept:
-    """The field for a Limit that holds in one instrument."""
+    """The field for a Limit that holds in one instrument, and is no fee rate."""
     if limit == MAX_ORDER_QUANTITY:
         return &position.max_order_quantity
     return &position.max_order_notional if limit == MAX_ORDER_AMOUNT else &position.max_position

@@ -153,6 +153,10 @@ cdef packed struct SavedBaseFees:
     Sum base_fees
     uint8_t has_base_fees
 
+# Follows each SavedBaseFees from the level ACCOUNT_FEES on.
+cdef packed struct SavedOwnRates:
+    int32_t maker_fee, taker_fee
+
 cdef packed struct SavedAssets:
     uint32_t instrument, base, quote, fee_account, is_fee_received, max_fee
     uint128_t base_per_lot, quote_per_amount

@@ -20,6 +20,8 @@ cdef enum:
 # ``fee_rounding`` millionths.  ``settlement`` needs assets.
 cdef struct Fill:
     int64_t price, quantity
+    # What the taker of this trade is charged, which caps the maker's rebate.
+    int64_t taker_rate
     uint8_t liquidity
     const Position* position
     uint128_t fee

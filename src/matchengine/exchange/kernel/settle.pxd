@@ -2,7 +2,7 @@
 
 from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport money, names, recent_trades, report, reserve, rules
+from matchengine.exchange.kernel cimport fee_rates, money, names, recent_trades, report, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.report cimport Fill
@@ -21,6 +21,7 @@ cdef inline void trade(
     instrument.last_price = price
     _add_to_day(state, instrument, price, quantity)
     fill.price, fill.quantity, fill.settlement.fee = price, quantity, 0
+    fill.taker_rate = fee_rates.charged(state, instrument, taker.account, TAKER_FEE)
     fill.liquidity = LIQUIDITY_AUCTION if is_auction else LIQUIDITY_TAKER
     _fill(state, instrument, taker, &fill)
     fill.liquidity = LIQUIDITY_AUCTION if is_auction else LIQUIDITY_MAKER
@@ -29,8 +30,10 @@ cdef inline void trade(
 
 cdef inline void _fill(State* state, const Instrument* instrument, Order* order, Fill* fill) noexcept:
     cdef uint128_t notional = <uint128_t> <uint64_t> fill.price * <uint64_t> fill.quantity
+    cdef int64_t rate = fill.taker_rate
     # In an auction, both sides are makers.
-    cdef int64_t rate = instrument.rules[TAKER_FEE if fill.liquidity == LIQUIDITY_TAKER else MAKER_FEE]
+    if fill.liquidity != LIQUIDITY_TAKER:
+        rate = fee_rates.charged(state, instrument, order.account, MAKER_FEE)
     reserve.end_hold_of_leg(state, order)
     if order.balance:
         _pay(state, instrument, order, fill, notional, rate)
@@ -67,6 +70,7 @@ cdef inline void _pay(
     if rate < 0 and fill.liquidity == LIQUIDITY_AUCTION:
         rate = 0  # no taker pays for a rebate
     if state.level >= RUNNING_FEES:
+        rate = max(rate, -fill.taker_rate)
         fee_rounding = _running_fee(state, instrument, settlement, charged, rate, money.prepaid_by(order))
     elif rate >= 0:
         settlement.fee = money.fee(charged, rate, 0)
@@ -88,7 +92,6 @@ cdef inline int32_t _running_fee(
 ) noexcept:
     """Set the fee that keeps the order's total exact but for one rounding; returns what is prepaid then."""
     cdef uint128_t due, free
-    rate = max(rate, -instrument.rules[TAKER_FEE])
     if rate >= 0:
         settlement.fee = money.fee(amount, rate, prepaid)
     else:

@@ -115,6 +115,8 @@ cdef struct Position:
     # The fees in the base asset are summed only if the first fill came at the level PROFIT_TOTALS.
     bint has_base_fees
     Sum base_fees
+    # The account's own fee rates, or NO_OWN_RATE.
+    int32_t maker_fee, taker_fee
     # The next position of the same account.
     uint32_t older
 
@@ -300,6 +302,8 @@ cdef struct State:
     # The ends of the list of instruments that are not delisted.  A batch looks at no others.
     uint32_t oldest_instrument, newest_instrument
     uint32_t anonymous_instruments
+    # False as long as no account has had a fee rate of its own, which spares each fill a search.
+    bint may_have_own_rates
     # The instrument whose phase changes next, 0 for none, or below 0 if that has to be looked up.
     int32_t first_due
     # When orders end, and when all orders of accounts are canceled.

@@ -132,7 +132,12 @@ cdef inline tuple position(const Position* row):
         _integer(row.lots[BUY]), _integer(row.notionals[BUY]), _integer(row.lots[SELL]), _integer(row.notionals[SELL]),
         _integer(row.fees), row.max_order_quantity, row.max_order_notional, row.max_position, _integer(row.quote_fees),
         row.fee_rounding, _integer(row.base_fees), row.has_base_fees,
+        _own_rate(row.maker_fee), _own_rate(row.taker_fee),
     )
+
+
+cdef inline object _own_rate(int64_t rate):
+    return None if rate == NO_OWN_RATE else rate
 
 
 cdef inline object _integer(Sum total):

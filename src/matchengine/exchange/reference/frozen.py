@@ -27,7 +27,7 @@ from matchengine.exchange.reference.snapshot_records import (
     pack_record,
 )
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import FLOATING, Limit
+from matchengine.exchange.types import FLOATING, NO_OWN_RATE, Limit
 
 _COUNT: Final = Struct("<I")
 _COUNTS: Final = Struct("<HH")
@@ -291,6 +291,8 @@ def _position(account: int, instrument: int, position: Position, level: int) -> 
         fields.append(position.fee_rounding)
     if level >= levels.PROFIT_TOTALS:
         fields += _sum(position.base_fees), position.has_base_fees
+    if level >= levels.ACCOUNT_FEES:
+        fields += (NO_OWN_RATE if rate is None else rate for rate in (position.maker_fee, position.taker_fee))
     return snapshot.position_layout(level).pack(*fields)
 
 
