@@ -38,10 +38,10 @@ class PostgresServer:
     def url(self, database):
         return f"postgresql:///{database}?host={self.directory}&port=5432&user=exporter"
 
-    def new_database(self):
+    def new_database(self, encoding="UTF8"):
         """Its URL."""
         name = f"venue{next(self.numbers)}"
-        query(self.url("postgres"), f"CREATE DATABASE {name}")
+        query(self.url("postgres"), f"CREATE DATABASE {name} TEMPLATE template0 ENCODING {encoding}")
         return self.url(name)
 
     def start(self):

@@ -25,7 +25,7 @@ from matchengine.export import postgres
 from matchengine.export.following import last_index
 from matchengine.export.postgres_tables import PostgresTables, _written
 from matchengine.export.target import PositionMovedError
-from matchengine.sync import ExchangeReader
+from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.venue.client.drop_copy import LogEntries
 from money_story import RICH, tell_story
 from postgres_server import GUARDED, postgres_server, query
@@ -511,3 +511,20 @@ def test_the_tables_of_the_last_release_go_on_with_futures(exchange, url, tmp_pa
         ("autoclose-11", -294, 0, "both", 10, False, True),
     ]
     assert query(url, "SELECT amount FROM matchengine.movements WHERE kind = 'futures_transfer'") == [(-1000,)]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "in_url"), [("SQL_ASCII", ""), ("LATIN1", ""), ("EUC_TW", ""), ("UTF8", "&client_encoding=SQL_ASCII")]
+)
+def test_the_encoding_of_the_database_does_not_matter(server, market, url, encoding, in_url):
+    # Ids, symbols and sources are ASCII, which every encoding has.  The exchange rejects other ids.
+    with ExchangeClient(market.address) as client:
+        assert (
+            client.new_order("ACME", matchengine.BUY, 1, 99, cl_ord_id="\u6ce8\u6587")[0].reason == "INVALID_CL_ORD_ID"
+        )
+    other = server.new_database(encoding)
+    must(export(market, url))
+    for _ in "first", "continued":
+        must(export(market, other + in_url))
+    assert contents(f"{other}&client_encoding=UTF8") == contents(url)
+    assert trades(url)

@@ -122,7 +122,8 @@ def _parse_url(url: str) -> str:
             "URL is not of the form postgresql://user@host:5432/database; in a name or password, write %40 for @ and "
             "%2F for /. The URL is not shown, because it may contain a password"
         )
-    return make_conninfo("", **{**_CONNECTION, **given})
+    # By default a connection has the database's encoding, and with SQL_ASCII psycopg returns every text as bytes.
+    return make_conninfo("", **{**_CONNECTION, **given, "client_encoding": "UTF8"})
 
 
 def _message(error: psycopg.Error) -> str:
