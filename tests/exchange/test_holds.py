@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import pytest
 from exchange_tools import BUY, IOC, SELL, cancel, instrument_batch, market, new, reduce, replace, terms
+from implementations import every_build
 from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, Venue, deposit, post, reserve, transfer, void
 
 from matchengine.exchange.codec import Attributes, shortfall
+from matchengine.exchange.levels import LIMITED_AMOUNTS
 from matchengine.exchange.money_codec import AssetNaming, MoneyOutcome, pack_asset
 from matchengine.exchange.types import (
     MAX_AMOUNT_UNITS,
@@ -134,6 +136,22 @@ def test_a_buy_by_amount_with_a_limit_ends_with_its_money(venue):
     assert costs(told) == [(1, 10_01), (7, 84_04)]
     assert told[-1].reason == Reason.INSUFFICIENT_FUNDS
     assert venue.has(BUYER) == (6_00, 0)
+
+
+def test_a_buy_by_amount_with_a_limit_has_the_risk_limits_of_a_limit_order(venue):
+    venue.give(BUYER, USD, 100_00)
+    sell(venue, (2, 10_00), (20, 11_00))
+    venue.rules((Rule.COLLAR, 50), (Rule.MAX_AMOUNT, 55_00))
+    assert venue.send(limited_buy(53_00, 11_01))[0].reason == Reason.AMOUNT_OUT_OF_LIMITS
+    assert costs(venue.send(limited_buy(53_00, 11_00))) == [(2, 20_01), (3, 33_02)]
+
+
+@every_build
+def test_an_amount_has_no_limit_below_its_level(build):
+    venue = Venue(build, level=LIMITED_AMOUNTS - 1)
+    venue.give(BUYER, USD, 100_00)
+    sell(venue, (20, 10_00))
+    assert venue.send(limited_buy(50_00, 12_00))[0].reason == Reason.TERMS_NOT_ALLOWED
 
 
 def test_a_stop_buy_holds_at_its_stop_price_and_buys_what_it_can_pay(venue):

@@ -263,6 +263,11 @@ def test_what_a_contract_refuses(desk, terms, reason):
     assert told(desk.order(1, SELL, "1", **terms)) == [f"8 {reason}"]
 
 
+def test_a_contract_refuses_an_amount_with_a_limit(desk):
+    reports = desk.order(1, BUY, "", "1100", amount="1100", time_in_force=pb.TIME_IN_FORCE_IOC)
+    assert told(reports) == ["8 NOT_FOR_CONTRACTS"]
+
+
 @pytest.mark.parametrize(("level", "pinned"), [(levels.FUTURES, 90), (levels.FAIR_CONTRACTS, 100)])
 def test_a_mark_that_names_another_pin_depends_on_the_level(level, pinned):
     desk = Desk(build=partial(MatchingEngine, level=level))

@@ -7,6 +7,8 @@ import pytest
 from tests.gateways.fix.fix_desk import RESET, STATE, Desk, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.errors import GapError
+from matchengine.exchange.levels import LIMITED_AMOUNTS
+from matchengine.replication.contracts.levels import Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeReader
 
@@ -130,8 +132,9 @@ async def test_an_order_for_an_amount_is_restated_when_the_price_rises(desk):
         assert (await at.hear(3))[1:] == ["F 1 ends 2 1 1", "D 2 ends 1 1 0"]
 
 
-async def test_an_order_for_an_amount_ends_at_its_price(desk):
+async def test_an_order_for_an_amount_ends_at_its_price(desk, exchange_node):
     async with desk() as at:
+        exchange_node.machine.levels = Levels(2, LIMITED_AMOUNTS)
         await fund(at)
         await at.sell(4, 50)
         await at.sell(9, 100)
