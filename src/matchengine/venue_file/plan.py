@@ -434,7 +434,8 @@ class _Planner:
         status = await self._reader.for_account(account.number).account_status()
         for symbol, wanted in account.fees.items():
             present = {name: own_rate(fees_in(status, symbol), name) for name in wanted}
-            if rates := {name: rate for name, rate in wanted.items() if rate != present[name]}:
+            rates: dict[str, Any] = {name: rate for name, rate in wanted.items() if rate != present[name]}
+            if rates:
                 text = ", ".join(_rate_change(name, present[name], rate) for name, rate in rates.items())
                 call = partial(ExchangeClient.set_fees, account=account.number, symbol=symbol, **rates)
                 self._add(_subject(account), f"in {symbol}, {text}", call)
