@@ -19,7 +19,7 @@ from matchengine import (
     UnknownOutcomeError,
 )
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.server.id_shares import IdShares
+from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.server.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionLimits, end_named_envelope
 from matchengine.replication.sessions.keyed import KEPT_NS
@@ -119,7 +119,7 @@ async def test_a_result_that_is_too_large_to_keep_is_not_made_again(cluster):
 
 
 async def test_an_id_that_others_have_displaced_is_not_executed_again_within_its_time(cluster, monkeypatch):
-    node = await leader_of(cluster, Echo)
+    node = await leader_of(cluster, Echo, bootstrap=True, feature_level=Levels(7, 0))  # its memory fills sooner
     await node.apply({}, request_id="victim")
     size = SessionLimits().first_answer_bytes - 100
     flood = SessionLimits().first_answers_bytes // size + 1

@@ -9,6 +9,9 @@ from library_nodes import Cluster
 
 from matchengine import BusyError, Machine
 from matchengine.replication.admission.caller import CALLER, CLIENT
+from matchengine.replication.contracts.levels import KEY_SHARES
+from matchengine.replication.sessions import machine as session_machine
+from matchengine.replication.sessions.table import limits_at
 from matchengine.service import InvalidArgumentError
 
 LARGE = 250_000
@@ -20,6 +23,12 @@ class Pages(Machine[int, tuple[int, str]]):
     def execute(self, size):
         self.executed += 1
         return self.executed, "x" * size
+
+
+@pytest.fixture(autouse=True)
+def little_memory(monkeypatch):
+    """The memory of the lower levels fills sooner."""
+    monkeypatch.setattr(session_machine, "limits_at", lambda level: limits_at(min(level, KEY_SHARES - 1)))
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from journal import GatheringLog, Journal
 
-from matchengine.replication.contracts.levels import KEYED_COMMANDS, OWNED_KEYS, Levels
+from matchengine.replication.contracts.levels import KEY_SHARES, KEYED_COMMANDS, OWNED_KEYS, Levels
 from matchengine.replication.sessions import (
     SessionCommand,
     SessionLimits,
@@ -192,3 +192,28 @@ def test_no_owner_is_served_twice_or_gets_the_answer_of_another(steps):
         answer = log.send(command, bytes([key]) * KEY_BYTES, made.setdefault(command, now_ns), now_ns)
         assert answer.status is SessionStatus.FORGOTTEN or answer.payload.endswith(command)
         assert log.journal.seen.count(command) <= 1
+
+
+def test_the_memory_grows_with_its_level_and_keeps_its_keys_also_in_a_restored_node():
+    log = Owners(KEY_SHARES - 1)
+    first = log.send(b"1 buy")
+    assert log.machine.first_answers.limits.first_answers_bytes == 32 * 2**20
+    log.put(raise_levels_envelope(Levels(KEY_SHARES, 0)))
+    for _ in range(2):
+        assert log.machine.first_answers.limits == log.machine.limits
+        assert log.machine.limits.first_answers_bytes == 256 * 2**20
+        assert log.send(b"1 buy") == first
+        log.restart()
+
+
+def test_a_command_after_a_quiet_time_forgets_only_some_keys_also_in_a_restored_node():
+    log = Owners(KEY_SHARES, SessionLimits(aged_keys_at_once=3))
+    for number in range(7):
+        log.send(b"1", name=bytes([number]) * KEY_BYTES)
+    later_ns = NOON + KEPT_NS + 1
+    counts = []
+    for number in range(7, 11):
+        log.send(b"1", name=bytes([number]) * KEY_BYTES, made_ns=later_ns, at=later_ns)
+        counts.append(len(log.machine.first_answers.in_order))
+        log.restart()
+    assert counts == [5, 3, 3, 4]

@@ -21,6 +21,7 @@ from matchengine.replication.client.shared_reads import rpc_error
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.host.peer_calls import settler
+from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.ingress.request_stream import RequestStream
 from matchengine.replication.server import stream_handler
 from matchengine.replication.server.errors import failure_of
@@ -93,6 +94,10 @@ class SimulatedNode:
         return future
 
     # --- services --------------------------------------------------------------------------
+
+    @cached_property
+    def id_shares(self):
+        return IdShares(self.machine)
 
     @cached_property
     def service(self):

@@ -58,7 +58,7 @@ def sessions(client):
 
 def limit_memory(node, **limits):
     answers = node.machine._first_answers
-    answers._limits = replace(answers._limits, **limits)
+    answers.limits = replace(answers.limits, **limits)
 
 
 # --- request ids ---------------------------------------------------------------------------
@@ -137,7 +137,7 @@ async def test_a_heavy_caller_exhausts_only_its_own_share_of_ids(workers, monkey
     orders, deposits = [], []
     async with workers() as (heavy, light, node):
         limit_memory(node, first_answers_bytes=40_000, first_answer_bytes=1000)
-        monkeypatch.setattr(type(node.machine), "limits", node.machine._first_answers._limits)
+        monkeypatch.setattr(type(node.machine), "limits", node.machine._first_answers.limits)
         monkeypatch.setattr(id_admission, "caller_identity", lambda: "heavy")
         monkeypatch.setattr(id_admission, "leader_time_ns", lambda _: node.machine.time)
         await light.add_asset("USD", 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import time
 from collections.abc import Callable, Sequence
-from functools import wraps
+from functools import cached_property, wraps
 from operator import attrgetter
 from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar, cast
 
@@ -17,7 +17,9 @@ from matchengine.replication.contracts.state_machine import StateMachine, requir
 from matchengine.replication.host.group import Group
 from matchengine.replication.host.host import Host
 from matchengine.replication.host.measurements import Metric, ReadMetric
+from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.raft.types import Index, Term
+from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.server_settings import ServerSettings
 
 P = ParamSpec("P")
@@ -127,6 +129,12 @@ class RaftNode(compat.OldRaftNodeMembers):
     leader_address: str = _property("group", Group.leader_address)
     applied: Index = _property("group", Group.applied)
     machine_is_readable: bool = _property("group", Group.machine_is_readable)
+
+    @cached_property
+    def id_shares(self) -> IdShares:
+        """Who holds the memory for request ids; for the package's own services, which need a SessionMachine."""
+        assert isinstance(self.machine, SessionMachine)
+        return IdShares(self.machine)
 
     def add_metric(self, name: str, text: str, read: ReadMetric, label: str = "") -> None:
         """Add a metric ``matchengine_<name>`` with the help ``text``; the node calls ``read()`` on each scrape."""

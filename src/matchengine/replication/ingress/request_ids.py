@@ -70,11 +70,12 @@ def used_for_another(request_id: str) -> InvalidArgumentError:
     )
 
 
-def above_share() -> BusyError:
-    """The error for a new id that the exchange has refused."""
+def above_share(told: str = "") -> BusyError:
+    """The error for a new id that the exchange has refused, with the leader's text if it has ``told`` one."""
     return BusyError(
-        f"request_id: this caller's ids and results of the last {REMEMBERED_S} s take its whole share of the "
-        "cluster's memory for ids; try again later"
+        told
+        or f"request_id: this caller's ids and results of the last {REMEMBERED_S} s take its whole share of the "
+        "cluster's memory for ids, which shrinks as other callers use more; try again later"
     )
 
 

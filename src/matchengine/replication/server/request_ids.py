@@ -21,12 +21,12 @@ from weakref import WeakValueDictionary
 from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import CLIENT, caller_identity
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
+from matchengine.replication.ingress.id_shares import Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, key_name, result_not_kept, used_for_another
 from matchengine.replication.machines.earlier_json import earlier_json
 from matchengine.replication.server.checks import require_level
-from matchengine.replication.server.id_shares import IdShares, Reservation
 from matchengine.replication.server.own_session import OwnSession
-from matchengine.replication.server.sessions import sessions_of
+from matchengine.replication.server.sessions import leader_time_ns, sessions_of
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.replication.sessions.envelopes import repair_time_envelope
 from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, FirstAnswer, IdempotencyKey
@@ -47,7 +47,7 @@ class RequestIds:
         self._machine = sessions_of(node)
         #: By the names of their keys.
         self._in_flight: dict[bytes, asyncio.Task[SessionAnswer]] = {}
-        self._shares = IdShares(self._machine)
+        self._shares = node.id_shares
         #: Keep each caller's commands in order while they wait for the feature level or for room.
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._repairing = asyncio.Lock()
@@ -75,7 +75,7 @@ class RequestIds:
         self, session: OwnSession, request_id: str, name: bytes, payload: bytes, normal_form: bytes
     ) -> SessionAnswer:
         caller = caller_identity() or CLIENT.get()
-        reservation = Reservation(caller, frozenset([name]))
+        reservation = Reservation(caller, [name])
         async with self._turns.setdefault(caller, asyncio.Lock()):
             await require_level(self._node, "request_id", library=KEYED_COMMANDS)
             while True:
@@ -156,8 +156,3 @@ def _wait_s(node: RaftNode) -> float:
     """How long it takes until all forgotten keys are older than REMEMBERED_S."""
     forgotten_ns = sessions_of(node).forgotten_ns
     return REMEMBERED_S - (leader_time_ns(node) - forgotten_ns) / 1e9 if forgotten_ns else 0
-
-
-def leader_time_ns(node: RaftNode) -> int:
-    """The time by which the leader judges the age of keys."""
-    return max(node.group.now_ns(), sessions_of(node).time)

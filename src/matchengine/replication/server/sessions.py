@@ -15,6 +15,7 @@ import grpc
 from matchengine.errors import MatchEngineError, NotLeaderError
 from matchengine.replication.admission.caller import client_name
 from matchengine.replication.contracts.levels import SESSION_RULES
+from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
@@ -57,6 +58,11 @@ def sessions_of(node: RaftNode) -> SessionMachine:
     if not isinstance(machine, SessionMachine):
         raise TypeError(f"machine: {type(machine).__name__} is not a SessionMachine")
     return machine
+
+
+def leader_time_ns(node: RaftNode) -> int:
+    """The time by which the leader judges the age of keys."""
+    return max(node.group.now_ns(), sessions_of(node).time)
 
 
 def draw_session_id() -> int:
@@ -202,8 +208,25 @@ def add_sessions(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         "library level 1."
     )
     node.add_metric("sessions_ended_total", text, ended, "reason")
+    _add_share_metrics(node)
     node.run_until_stopped(end_idle_sessions(node, expiry))
     return (SERVICE,)
+
+
+def _add_share_metrics(node: RaftNode) -> None:
+    def shares() -> IdShares:
+        node.id_shares.update(leader_time_ns(node))
+        return node.id_shares
+
+    text = "Memory for request ids and the keys of web clients that the last minute's requests take."
+    node.add_metric("request_id_bytes", text, lambda: shares().recent_bytes)
+    text = "How much memory there is for request ids and the keys of web clients."
+    node.add_metric("request_id_limit_bytes", text, lambda: sessions_of(node).limits.first_answers_bytes)
+    text = (
+        "On the leader: the ten largest parts of request_id_bytes. A holder is a caller, or an account at a gateway, "
+        "which also counts for the gateway."
+    )
+    node.add_metric("request_id_held_bytes", text, lambda: shares().heaviest(), "holder")
 
 
 # --- idle sessions -------------------------------------------------------------------------

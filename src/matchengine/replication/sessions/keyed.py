@@ -17,10 +17,13 @@ From library level 6 on, the requests in the table of a command have keys too.  
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import blake2b
-from itertools import repeat
+from itertools import filterfalse, repeat
+from math import inf
+from operator import attrgetter
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
@@ -51,6 +54,8 @@ KEPT_NS: Final = 90 * 10**9
 MAX_AHEAD_NS: Final = 10 * 10**9
 #: What a key takes in memory beside its answer.
 OVERHEAD_BYTES: Final = 256
+#: How exactly the leader knows the age of the keys that it counts.
+_SPAN_NS: Final = 10**8
 
 
 class IdempotencyKey(NamedTuple):
@@ -121,10 +126,20 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
 KeptAnswer: TypeAlias = FirstAnswer | SharedAnswer
 
 
+class _Span(NamedTuple):
+    """The answers from a ``position`` up to the next span, whose requests were all made before ``end_ns``."""
+
+    position: int
+    end_ns: int
+
+
 class FirstAnswers:
     """The answers by their keys.  ``forgotten_ns`` is when the latest request was made whose key is forgotten.
 
     Only the commands of a ``divisible`` machine can have several requests.
+
+    The position of an answer is the number of bytes that were added before it.  Positions differ from node to node.
+    They let a new leader count the recent keys without a step for each of them.
     """
 
     def __init__(self, limits: SessionLimits, divisible: Divisible | None = None) -> None:
@@ -133,8 +148,34 @@ class FirstAnswers:
         #: The oldest first.
         self.in_order: deque[KeptAnswer] = deque()
         self._by_name: dict[bytes, KeptAnswer] = {}
-        self._limits = limits
+        self.limits = limits
         self._bytes = 0
+        self._end_position = 0
+        self._spans: deque[_Span] = deque()
+
+    # --- counting --------------------------------------------------------------------------
+
+    @property
+    def newest_span(self) -> int:
+        """The position of the span that has the newest answer."""
+        return self._spans[-1].position if self._spans else self._end_position
+
+    def first_span_since(self, since_ns: int) -> int:
+        """The position of the first span that may have a request from this time or later; the end if none has."""
+        number = bisect_right(self._spans, since_ns, key=attrgetter("end_ns"))
+        return self._spans[number].position if number < len(self._spans) else self._end_position
+
+    def bytes_from(self, position: int) -> int:
+        """What the answers from this position on take."""
+        return min(self._end_position - position, self._bytes)
+
+    def unknown_among(self, names: Iterable[bytes]) -> list[bytes]:
+        """The names under which no answer is kept."""
+        return list(filterfalse(self._by_name.__contains__, names))
+
+    def kept_under(self, names: Iterable[bytes]) -> Iterable[KeptAnswer]:
+        """The answers to these names, undivided, and each of them once."""
+        return {id(kept): kept for kept in map(self._by_name.get, names) if kept is not None}.values()
 
     # --- finding ---------------------------------------------------------------------------
 
@@ -186,7 +227,7 @@ class FirstAnswers:
         """The answers to some requests of a command, as far as they may be kept."""
         assert self.divisible is not None
         index, place = answered_at(answer)
-        max_bytes = self._limits.first_answer_bytes - ANSWER.size
+        max_bytes = self.limits.first_answer_bytes - ANSWER.size
         parts = self.divisible.partial_answers(chunks_of(behind(answer, ANSWER.size)), wanted, max_bytes)
         return [
             whole(_forgotten(index, place) if part is None else encode_answer(SESSION_OK, index, part, place))
@@ -198,14 +239,14 @@ class FirstAnswers:
     def remember(self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer) -> None:
         """Keep the answer to a command that was executed, and forget what is too old or too much."""
         # One sweep through a large book must not displace the keys of all others.
-        is_large = size_of(answer) > self._limits.first_answer_bytes
+        is_large = size_of(answer) > self.limits.first_answer_bytes
         kept = _forgotten(*answered_at(answer)) if is_large else answer
         self.add(FirstAnswer(key.name, min(key.made_ns, now_ns + MAX_AHEAD_NS), now_ns, whole(kept), owner))
         self._forget(now_ns)
 
     def remember_all(self, table: RequestTable, now_ns: int, answer: Answer) -> None:
         """The same for the requests of a command, which all have new keys."""
-        if size_of(answer) <= self._limits.first_answer_bytes:
+        if size_of(answer) <= self.limits.first_answer_bytes:
             made_ns = min(max(table.made_times), now_ns + MAX_AHEAD_NS)
             self.add(SharedAnswer(table.keys, made_ns, now_ns, whole(answer), table.owners, table.sizes))
             self._forget(now_ns)
@@ -219,28 +260,41 @@ class FirstAnswers:
         """Add the newest answer, whose names are unknown."""
         self.in_order.append(kept)
         self._by_name.update(zip(kept.names, repeat(kept)))
-        self._bytes += bytes_of(kept)
+        if not self._spans or kept.made_ns >= self._spans[-1].end_ns:
+            self._spans.append(_Span(self._end_position, (kept.made_ns // _SPAN_NS + 1) * _SPAN_NS))
+        size_bytes = bytes_of(kept)
+        self._bytes += size_bytes
+        self._end_position += size_bytes
 
     def turn_back(self, now_ns: int) -> None:
         """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
         self.forgotten_ns = min(self.forgotten_ns, now_ns)
         earlier = self.in_order
         self.in_order = deque()
+        self._spans.clear()
         self._bytes = 0
         for kept in earlier:
             made_ns = min(kept.made_ns, now_ns + MAX_AHEAD_NS)
             self.add(replace(kept, made_ns=made_ns, executed_ns=min(kept.executed_ns, now_ns)))
 
     def _forget(self, now_ns: int) -> None:
-        while self.in_order and self._must_forget(now_ns):
+        left = self.limits.aged_keys_at_once or inf
+        while self.in_order and (self._is_too_full() or (left > 0 and self._has_aged(now_ns))):
             oldest = self.in_order.popleft()
+            left -= len(oldest.names)
             # The empty deque runs the loop without a step of Python for each name.
             deque(map(self._by_name.pop, oldest.names), maxlen=0)
             self._bytes -= bytes_of(oldest)
             self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
+        oldest_position = self._end_position - self._bytes
+        while len(self._spans) > 1 and self._spans[1].position <= oldest_position:
+            self._spans.popleft()
 
-    def _must_forget(self, now_ns: int) -> bool:
-        return self._bytes > self._limits.first_answers_bytes or now_ns - self.in_order[0].executed_ns > KEPT_NS
+    def _is_too_full(self) -> bool:
+        return self._bytes > self.limits.first_answers_bytes
+
+    def _has_aged(self, now_ns: int) -> bool:
+        return now_ns - self.in_order[0].executed_ns > KEPT_NS
 
 
 def _owner(number: int) -> int | None:

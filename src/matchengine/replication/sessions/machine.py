@@ -71,7 +71,6 @@ from matchengine.replication.sessions.keyed import (
     FirstAnswer,
     FirstAnswers,
     IdempotencyKey,
-    KeptAnswer,
     split_key,
 )
 from matchengine.replication.sessions.request_table import (
@@ -84,7 +83,7 @@ from matchengine.replication.sessions.request_table import (
     without_table,
 )
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
-from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
+from matchengine.replication.sessions.table import LAST_STAMP, Session, SessionLimits, SessionTable, limits_at
 from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
 
 
@@ -152,9 +151,11 @@ class SessionMachine:
         self._costs = costs
 
     def _new_table(self, library_level: int) -> SessionTable:
-        if library_level < SESSION_RULES:
-            return SessionTable(self._limits or LIMITS[0])
-        return BoundedTable(self._limits or LIMITS[SESSION_RULES])
+        limits = self._limits_at(library_level)
+        return SessionTable(limits) if library_level < SESSION_RULES else BoundedTable(limits)
+
+    def _limits_at(self, library_level: int) -> SessionLimits:
+        return self._limits or limits_at(library_level)
 
     # --- reading ---------------------------------------------------------------------------
 
@@ -226,9 +227,9 @@ class SessionMachine:
         return self._first_answers.kept_for(name)
 
     @property
-    def kept_answers(self) -> Sequence[KeptAnswer]:
-        """What is kept for all idempotency keys, the oldest first."""
-        return self._first_answers.in_order
+    def first_answers(self) -> FirstAnswers:
+        """What is kept for all idempotency keys, only to be read.  A restore replaces the object."""
+        return self._first_answers
 
     @property
     def forgotten_ns(self) -> int:
@@ -416,10 +417,11 @@ class SessionMachine:
     def _put_in_force(self, levels: Levels, index: int, identity: int) -> None:
         if self.levels.library < SESSION_RULES <= levels.library:
             # The open sessions stay, under the new rules from this entry on.
-            bounded = BoundedTable(self._limits or LIMITS[SESSION_RULES])
+            bounded = BoundedTable(self._limits_at(SESSION_RULES))
             bounded.adopt(self._table, index)
             self._table = bounded
         self.levels = self.levels.joined(levels)
+        self._table.limits = self._first_answers.limits = self._limits_at(self.levels.library)
         if self.levels.library >= CLUSTER_IDENTITY and not self._identity:
             self._identify(identity)
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from matchengine.replication.contracts.levels import KEY_SHARES, SESSION_RULES
 from matchengine.replication.sessions.envelopes import SESSION_OK, SessionStatus
 from matchengine.util.answers import Answer, size_of
 
@@ -14,7 +15,7 @@ LAST_STAMP: Final = 2**63 - 1
 
 
 class SessionLimits(msgspec.Struct, frozen=True):
-    """Bounds on the session table.  They are replicated behaviour: those of a level, :data:`LIMITS`, never change."""
+    """Bounds on the session table.  They are replicated behaviour: those of a level never change."""
 
     sessions: int = 4096
     #: What one session may hold before it has to acknowledge.
@@ -30,6 +31,8 @@ class SessionLimits(msgspec.Struct, frozen=True):
     #: From level 4 on: the largest answer that is kept for an idempotency key, and what all keys may take together.
     first_answer_bytes: int = 256 * 1024
     first_answers_bytes: int = 32 * 1024 * 1024
+    #: From level 8 on: one command forgets old keys only until it has reached this number.  None for no limit.
+    aged_keys_at_once: int | None = None
 
     @property
     def allowance(self) -> int:
@@ -43,6 +46,18 @@ class SessionLimits(msgspec.Struct, frozen=True):
 #: The limits of library level 0, and those from level 1 on, which leave room for several answers to sweeps of 1,000,000
 #: orders, 176 MB each.
 LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
+#: An order with a request id takes about 700 bytes, so a lone caller's share holds 5,000 orders a second for a minute.
+#: To forget that many keys at once would pause every node.
+_WITH_KEY_SHARES: Final = msgspec.structs.replace(
+    LIMITS[SESSION_RULES], first_answers_bytes=256 * 1024 * 1024, aged_keys_at_once=4096
+)
+
+
+def limits_at(library_level: int) -> SessionLimits:
+    """The limits of a library level."""
+    if library_level >= KEY_SHARES:
+        return _WITH_KEY_SHARES
+    return LIMITS[min(library_level, SESSION_RULES)]
 
 
 class Session:

@@ -47,6 +47,7 @@ from matchengine.venue.client.lost_outcomes import OutcomeLostError, unreadable
 from matchengine.venue.client.order_wire import Batch, OrderWire
 from matchengine.venue.client.request_batches import (
     NOBODY,
+    AboveShareError,
     KeyForgottenError,
     KeyOwner,
     Listing,
@@ -146,6 +147,7 @@ class GatewayClient:
 
         UnknownOutcomeError if it may still take effect, once.  After any other error it was not executed, and never
         will be: DeadlineError if it has missed its window, and NoLeaderError if no leader has got it in time.
+        AboveShareError leaves the key unused, so the request may be sent again.
         """
         check_commands(commands)
         request = Request(commands, window, self._timeout_s if timeout_s is None else timeout_s, key, owner)
@@ -154,7 +156,7 @@ class GatewayClient:
 
     async def probe(self, made_ns: int = 1) -> None:
         """Send a request without commands, whose key was made at ``made_ns``; it raises what an order would."""
-        with suppress(KeyForgottenError):
+        with suppress(KeyForgottenError, AboveShareError):
             await self.execute([], key=pb.IdempotencyKey(name=token_bytes(KEY_BYTES), made_time=made_ns))
 
     async def claim(self, key: pb.IdempotencyKey, timeout_s: float) -> bool:

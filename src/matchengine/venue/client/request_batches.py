@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from itertools import compress, repeat
 from typing import Final, NamedTuple
 
-from matchengine.errors import UnknownOutcomeError, text_of
+from matchengine.errors import BusyError, UnknownOutcomeError, text_of
 from matchengine.exchange.codec import shortfall, unpack_report
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.types import SHORTFALL_REASONS, Reason
@@ -52,6 +52,10 @@ NOBODY: Final = KeyOwner(NO_OWNER)
 
 class KeyForgottenError(UnknownOutcomeError):
     """A request is not executed now, but the cluster cannot tell any more whether it was executed before."""
+
+
+class AboveShareError(BusyError):
+    """A request is not executed, because its account or its gateway has used up its share of the memory for keys."""
 
 
 class Request(Caller[ReportRow]):
@@ -106,12 +110,15 @@ class Request(Caller[ReportRow]):
             self.fail(too_late())
         self._was_late = True
 
-    def take_status(self, status: int) -> None:
+    def take_status(self, status: int, above_share: str = "") -> None:
         """Take the reason why the latest attempt was not executed.  Unless the request fails here, it is sent again."""
         if status == SESSION_STATUS_KEY_USED:
             self.is_repetition = True
         elif status == SESSION_STATUS_FORGOTTEN:
             self.fail(KeyForgottenError("the request is not executed now, and the cluster has no earlier response"))
+        elif status == SESSION_STATUS_LATE and above_share and not self.is_late():
+            self.note_refused()
+            self.fail(AboveShareError(above_share))
         elif status == SESSION_STATUS_LATE:
             self._note_late()
         elif status == _OUTDATED:
@@ -205,9 +212,10 @@ class Outcomes:
             return [True] * count
         else:
             statuses = response.statuses or [response.status] * count
+        refusals = response.above_share
         for request, status in zip(self.requests, statuses, strict=True):
             if status != SESSION_STATUS_OK:
-                request.take_status(status)
+                request.take_status(status, refusals.get(request.account) or refusals.get(NO_OWNER, ""))
         return [status == SESSION_STATUS_OK for status in statuses]
 
     def _is_refused_as_outdated(self, response: pb.SubmitResponse, rows: Sequence[ReportRow]) -> bool:

@@ -138,7 +138,7 @@ class RequestIds:
                 if status == SESSION_STATUS_KEY_USED:
                     caller.is_repetition = True
                 elif status == SESSION_STATUS_LATE:
-                    caller.fail(above_share() if is_above_share else too_late())
+                    caller.fail(above_share(response.above_share.get(NO_OWNER, "")) if is_above_share else too_late())
                 else:
                     executed.callers.append(caller)
         if executed.callers:

@@ -1,31 +1,126 @@
-"""Keeps the exchange's callers within their shares of the memory for request ids."""
+"""Keeps the exchange's callers, and the accounts of its gateways, within their shares of the memory for keys.
+
+Rules of this file.  An error would hold up a whole session, so a request above its share is logged as late.  It then
+uses no key and never reaches the exchange, but a repetition is still recognized.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
-from typing import TYPE_CHECKING
+from bisect import bisect_left
+from collections import Counter, OrderedDict
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
+from itertools import accumulate
+from typing import TYPE_CHECKING, Final
 
-from matchengine.replication.admission.caller import CLIENT, caller_identity
-from matchengine.replication.server.id_shares import IdShares, Reservation
-from matchengine.replication.server.request_ids import leader_time_ns
-from matchengine.replication.server.sessions import sessions_of
+from msgspec.structs import replace
+
+from matchengine.errors import BusyError
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, report_commands
+from matchengine.replication.admission.caller import CALLER, CLIENT, caller_identity
+from matchengine.replication.contracts.levels import KEY_SHARES
+from matchengine.replication.host.clock_watch import GivenClock
+from matchengine.replication.ingress.id_shares import Reservation
+from matchengine.replication.ingress.request_ids import has_request_ids
+from matchengine.replication.server.sessions import leader_time_ns, sessions_of
+from matchengine.replication.sessions.envelopes import ANSWER
+from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, FirstAnswer, IdempotencyKey, KeptAnswer, bytes_of
+from matchengine.replication.sessions.request_table import NO_OWNER, RequestTable
+from matchengine.venue.server.request_tables import LONG_AGO_NS, all_late
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.replication.ingress.contracts import PendingOutcome
+    from matchengine.replication.ingress.session_requests import NumberedRequest
+
+#: For how many batches the reasons of their refusals are kept.  They are only needed until the response is written.
+_MAX_REFUSED: Final = 1024
 
 
 class IdAdmission:
-    """Counts the ids of orders and fundings at ``node``."""
+    """Counts the ids of orders and fundings, and the keys of gateways, at ``node``."""
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
-        self._shares = IdShares(sessions_of(node))
+        self._machine = sessions_of(node)
+        self._shares = node.id_shares
+        #: By session and sequence.
+        self._refusals: OrderedDict[tuple[int, int], Mapping[int, str]] = OrderedDict()
+
+    def refusals_of(self, request: NumberedRequest) -> Mapping[int, str]:
+        """Why requests of a batch were logged as late: by account, or under NO_OWNER for the whole batch."""
+        return self._refusals.get((request.session_id, request.sequence), {})
 
     async def propose(self, names: Iterable[bytes], propose: Callable[[], Awaitable[PendingOutcome]]) -> PendingOutcome:
-        """Call ``propose`` once there is room for keys with these ``names``; BusyError above the caller's share."""
-        reservation = Reservation(caller_identity() or CLIENT.get(), frozenset(names))
+        """Call ``propose`` once there is room for ids with these ``names``; BusyError above the caller's share."""
+        return await self._with_room(self._of_caller(names), propose)
+
+    async def propose_table(
+        self, request: NumberedRequest, table: RequestTable, propose: Callable[..., Awaitable[PendingOutcome]]
+    ) -> PendingOutcome:
+        """Call ``propose`` with the ``table`` of a batch, in which the requests above a share are late."""
+        if has_request_ids(CALLER.get(), table.keys):
+            reservation = self._of_caller(table.keys)
+        elif table.keys and self._gateways_have_shares():
+            reservation = self._of_gateway(table.keys)
+            if refused := self._refuse_accounts(request, table.owners):
+                rows = zip(table.owners, table.deadlines, strict=True)
+                table = replace(table, deadlines=[LONG_AGO_NS if owner in refused else each for owner, each in rows])
+        else:
+            return await propose(table=table)
+        try:
+            return await self._with_room(reservation, partial(propose, table=table))
+        except BusyError as error:
+            self._note_refusals(request, {NO_OWNER: str(error)})
+            return await propose(table=all_late(table))
+
+    async def propose_keyed(
+        self,
+        request: NumberedRequest,
+        key: IdempotencyKey,
+        account: int | None,
+        propose: Callable[[int], Awaitable[PendingOutcome]],
+        deadline_ns: int,
+    ) -> PendingOutcome:
+        """Call ``propose`` with the deadline of a batch with one ``key``; above a share, with one that has passed."""
+        if not self._gateways_have_shares():
+            return await propose(deadline_ns)
+        reservation = self._of_gateway([self._machine.first_answers.key_of(key, account).name])
+        if not reservation.names:
+            return await propose(deadline_ns)
+        if account is not None and self._refuse_accounts(request, [account]):
+            return await propose(LONG_AGO_NS)
+        try:
+            return await self._with_room(reservation, partial(propose, deadline_ns))
+        except BusyError as error:
+            self._note_refusals(request, {NO_OWNER: str(error)})
+            return await propose(LONG_AGO_NS)
+
+    def _gateways_have_shares(self) -> bool:
+        # The clock of a test venue may stand still.  Its keys then never age, and have to displace each other.
+        return self._machine.levels.library >= KEY_SHARES and not isinstance(self._node.group.clock, GivenClock)
+
+    def _of_caller(self, names: Iterable[bytes]) -> Reservation:
+        return Reservation(_caller(), self._machine.first_answers.unknown_among(names))
+
+    def _of_gateway(self, names: Iterable[bytes]) -> Reservation:
+        return self._of_caller(names)._replace(by_account=_bytes_by_account)
+
+    def _refuse_accounts(self, request: NumberedRequest, accounts: Iterable[int]) -> Mapping[int, str]:
+        refused = self._shares.refused_accounts(_caller(), accounts, leader_time_ns(self._node))
+        if refused:
+            self._note_refusals(request, refused)
+        return refused
+
+    def _note_refusals(self, request: NumberedRequest, refusals: Mapping[int, str]) -> None:
+        self._refusals[request.session_id, request.sequence] = refusals
+        if len(self._refusals) > _MAX_REFUSED:
+            self._refusals.popitem(last=False)
+
+    async def _with_room(
+        self, reservation: Reservation, propose: Callable[[], Awaitable[PendingOutcome]]
+    ) -> PendingOutcome:
         while not self._shares.try_reserve(reservation, leader_time_ns(self._node)):
             await self._shares.wait_for_release()
         try:
@@ -36,3 +131,22 @@ class IdAdmission:
         outcome.add_done_callback(lambda _: self._shares.release(reservation))
         # The keys count against their caller even if it hangs up.
         return asyncio.shield(outcome)
+
+
+def _caller() -> str:
+    return caller_identity() or CLIENT.get()
+
+
+def _bytes_by_account(kept: KeptAnswer) -> Mapping[int, int]:
+    """What each account's requests take of an answer, with all the reports that their commands have caused."""
+    if isinstance(kept, FirstAnswer):
+        return {} if kept.owner is None else {kept.owner: bytes_of(kept)}
+    commands = report_commands(memoryview(kept.answer)[ANSWER.size + ANSWER_HEADER_BYTES :])
+    found: Counter[int] = Counter()
+    first_report = 0
+    for account, end_command in zip(kept.owners, accumulate(kept.sizes), strict=True):
+        end_report = bisect_left(commands, end_command, first_report)
+        found[account] += OVERHEAD_BYTES + (end_report - first_report) * REPORT_BYTES
+        first_report = end_report
+    found.pop(NO_OWNER, None)
+    return found

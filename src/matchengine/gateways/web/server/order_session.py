@@ -16,13 +16,13 @@ from matchengine.errors import (
 from matchengine.gateways.web.server.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import GatewayClock
-from matchengine.gateways.web.server.limits import IntervalCounts
+from matchengine.gateways.web.server.limits import IntervalCounts, too_many
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.signatures import outside_window
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_client import GatewayClient
-from matchengine.venue.client.request_batches import KeyOwner
+from matchengine.venue.client.request_batches import AboveShareError, KeyOwner
 from matchengine.venue.typed_records import ReportRow
 
 #: Less than the time for which clients of Binance wait.
@@ -60,6 +60,8 @@ async def _with_api_errors(response: Awaitable[T]) -> T:
         return await response
     except DeadlineError as error:
         raise outside_window("the window ended before the request reached the log; it was not executed") from error
+    except AboveShareError as error:
+        raise too_many(-1003, "Too many requests.", detail=str(error)) from error
     except UnknownOutcomeError as error:
         raise ApiError(*TIMEOUT, detail=str(error)) from error
     except NoLeaderError as error:
@@ -90,7 +92,8 @@ class OrderSession:
         """Queue commands at once.  The result is the first response to their key, before the deadline of the call.
 
         ApiError -1007 if it does not come: the commands may still take effect, once, within the window of the call.
-        ApiError -1021 if they have missed that window.  ApiError -1001 if no leader has got them.
+        ApiError -1021 if they have missed that window.  ApiError -1001 if no leader has got them.  ApiError -1003
+        if their account has used up its share of the cluster's memory for keys.
         """
         timeout_s = _timeout_of(call)
         for command in commands:

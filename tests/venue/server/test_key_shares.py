@@ -1,0 +1,195 @@
+"""No client displaces another's request ids or keys, and there is room for 5,000 orders a second."""
+
+import asyncio
+import time
+from contextlib import asynccontextmanager
+from secrets import token_bytes
+
+import pytest
+
+from matchengine import BUY, SELL, BusyError, ExchangeClient
+from matchengine.gateways.web.server.api_errors import ApiError
+from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
+from matchengine.gateways.web.server.order_session import OrderSession
+from matchengine.gateways.web.server.parameters import Parameters
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.contracts.levels import KEY_SHARES, Levels
+from matchengine.replication.ingress.request_ids import REMEMBERED_S
+from matchengine.replication.sessions import SessionLimits, SessionMachine
+from matchengine.replication.sessions.keyed import KEPT_NS
+from matchengine.replication.sessions.request_table import KEY_BYTES
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.request_batches import AboveShareError
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.server import exchange_services, id_admission
+
+SMALL = SessionLimits(first_answer_bytes=1000, first_answers_bytes=24_000)
+HEAVY = 7
+LIGHT = 8
+
+
+class Venue:
+    """A node with a backend and a gateway, which count as two callers."""
+
+    def __init__(self, node, backend, gateway, monkeypatch):
+        self.node = node
+        self._backend = backend
+        self._gateway = gateway
+        self._monkeypatch = monkeypatch
+
+    def order(self, request_id):
+        self._monkeypatch.setattr(id_admission, "caller_identity", lambda: "backend")
+        return self._backend.new_order("ACME", BUY, "1", "5", cl_ord_id=2, account=2, request_id=request_id)
+
+    def request(self, account, key=None, orders=1):
+        self._monkeypatch.setattr(id_admission, "caller_identity", lambda: "web")
+        return self._gateway.execute([buy(account)] * orders, key=key or new_key())
+
+    async def flood(self, account):
+        """Send requests until one is refused; returns its error."""
+        for _ in range(50):
+            try:
+                await self.request(account)
+            except AboveShareError as error:
+                return str(error)
+        return None
+
+    def metric(self, name):
+        return next(metric for metric in self.node.metrics if metric.name == name).read()
+
+
+def new_key():
+    return pb.IdempotencyKey(name=token_bytes(KEY_BYTES), made_time=time.time_ns())
+
+
+def buy(account):
+    terms = {"ord_type": pb.ORD_TYPE_LIMIT, "time_in_force": pb.TIME_IN_FORCE_GTC, "quantity": "1", "price": "5"}
+    return pb.Command(account=account, new_order=pb.NewOrder(symbol="ACME", side=BUY, cl_ord_id=2, **terms))
+
+
+@pytest.fixture
+def venue(serving, exchange_node, monkeypatch):
+    """``async with venue() as here``: account 1 sells plenty of ACME at 5.  A node may take over from ``after``."""
+
+    @asynccontextmanager
+    async def start(limits=SMALL, *, after=None, library=KEY_SHARES, clock=None):
+        machine = SessionMachine(RecordedExchange(), limits)
+        node = type(exchange_node)(machine, clock)
+        node.group.clock.stamp_ns = lambda: machine.time or 1  # the log in memory has a time of its own
+        if after is None:
+            machine._put_in_force(Levels(library, machine.newest_levels.machine), 1, 0)
+        else:
+            machine.restore(after.node.machine.snapshot())
+            node.engine.log.index = after.node.engine.index
+        async with (
+            serving(node, exchange_services),
+            ExchangeClient([node.served_at]) as backend,
+            GatewayClient([node.served_at]) as gateway,
+        ):
+            if after is None:
+                await backend.add_instrument("ACME", "1", "1")
+                await backend.new_order("ACME", SELL, "1000000", "5", cl_ord_id=1)
+            yield Venue(node, backend, gateway, monkeypatch)
+
+    return start
+
+
+async def test_a_lone_caller_has_room_for_5000_orders_a_second_that_all_trade(venue):
+    async with venue(None) as here:
+        found = await asyncio.gather(*(here.order(str(number)) for number in range(500)))
+        assert {reports[-1].exec_type for reports in found} == {"F"}
+        bytes_per_order = here.metric("request_id_bytes") / 500
+        assert 0 < 5000 * REMEMBERED_S * bytes_per_order < here.metric("request_id_limit_bytes") * 7 / 8
+
+
+@pytest.mark.parametrize("is_batched", [True, False])
+async def test_a_heavy_account_exhausts_only_its_own_share_and_only_for_a_while(venue, monkeypatch, is_batched):
+    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    async with venue() as here:
+        ordered = await here.order("first")
+        kept_key = new_key()
+        kept = await here.request(HEAVY, kept_key)
+        assert f"account {HEAVY} has used its whole share" in await here.flood(HEAVY)
+        refused_key = new_key()
+        refused, served = await asyncio.gather(
+            here.request(HEAVY, refused_key), here.request(LIGHT), return_exceptions=True
+        )
+        assert isinstance(refused, AboveShareError)
+        assert served[0].account == LIGHT
+        assert (await here.request(HEAVY, kept_key))[0].order_id == kept[0].order_id
+        assert await here.order("first") == ordered
+        assert (await here.order("second"))[0].order_id == served[0].order_id + 1
+        held = here.metric("request_id_held_bytes")
+        assert [*held] == ["web", f"account {HEAVY} at web", "backend", f"account {LIGHT} at web"]
+
+        here.node.group.clock.stamp_ns = lambda: here.node.machine.time + KEPT_NS
+        assert here.metric("request_id_held_bytes") == {}
+        assert (await here.request(HEAVY, refused_key))[0].order_id == served[0].order_id + 2
+
+
+async def test_an_account_pays_only_for_its_own_part_of_a_shared_response(venue):
+    async with venue(None) as here:
+        await here.request(LIGHT)
+        alone = here.metric("request_id_held_bytes")[f"account {LIGHT} at web"]
+        await asyncio.gather(here.request(LIGHT), here.request(HEAVY, orders=50), here.request(LIGHT))
+        assert len(here.node.machine.first_answers.in_order[-1].names) == 3
+        held = here.metric("request_id_held_bytes")
+        assert held[f"account {LIGHT} at web"] == 3 * alone
+        assert held[f"account {HEAVY} at web"] > 20 * alone
+
+
+async def test_many_accounts_exhaust_only_the_share_of_their_gateway(venue):
+    async with venue() as here:
+        first = await here.order("first")
+        errors = [await here.flood(account) for account in range(10, 20)]
+        assert "the gateway has used its whole share" in errors[-1]
+        assert await here.order("first") == first
+        await here.order("second")
+
+
+async def test_a_heavy_backend_beside_a_heavy_account_stops_no_other_account(venue):
+    async def flood():
+        for number in range(100):
+            await here.order(str(number))
+
+    async with venue() as here:
+        await here.flood(HEAVY)
+        with pytest.raises(BusyError, match=r"request_id: this caller .* and all others"):
+            await flood()
+        assert (await here.request(LIGHT))[0].account == LIGHT
+
+
+async def test_a_flood_that_continues_at_each_new_leader_displaces_nothing(venue):
+    key = new_key()
+    async with venue() as here:
+        ordered = await here.order("first")
+        requested = await here.request(LIGHT, key)
+        await here.flood(HEAVY)
+    for number in range(2):
+        async with venue(after=here) as here:
+            assert await here.flood(HEAVY)
+            assert (await here.order("first"))[0].order_id == ordered[0].order_id
+            assert (await here.request(LIGHT, key))[0].order_id == requested[0].order_id
+            await here.order(str(number))
+            await here.request(LIGHT)
+
+
+@pytest.mark.parametrize("options", [{"library": KEY_SHARES - 1}, {"clock": time.time_ns}], ids=["level", "test venue"])
+async def test_keys_of_gateways_displace_each_other_below_the_level_and_at_a_test_venue(venue, options):
+    async with venue(SessionLimits(first_answers_bytes=2000), **options) as here:
+        for _ in range(10):
+            await here.request(HEAVY)
+        assert here.node.machine.forgotten_ns
+
+
+async def test_a_web_client_above_its_share_gets_too_many_requests(venue):
+    async with venue() as here:
+        await here.flood(HEAVY)
+        session = OrderSession([here.node.served_at], "", ClusterIdentity(), MACHINE_CLOCK)
+        with pytest.raises(ApiError) as refused:
+            await session.send(Call(Parameters({}), account=HEAVY), new_key(), [buy(HEAVY)])
+        await session.close()
+    assert (refused.value.status, refused.value.code) == (429, -1003)
+    assert f"account {HEAVY} has used its whole share" in refused.value.detail
