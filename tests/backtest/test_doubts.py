@@ -89,8 +89,7 @@ def test_the_inputs_state_the_fees_and_an_assumed_funding_without_a_doubt(is_fut
 @pytest.mark.parametrize(("is_futures", "symbol", "taker"), [(False, "BTCUSDT", "0.1"), (True, "BTCUSDT-PERP", "0.05")])
 def test_the_inputs_state_the_accounts_own_fees(is_futures, symbol, taker):
     with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), is_futures=is_futures) as run:
-        client = run.venue.client("alice")
-        client.set_fees(client.account, symbol, maker_fee=70)
+        run.venue.client("alice").set_fees(1, symbol, maker_fee=70)
         report = run.report()
     assert f"maker's fee 0.007%, taker's fee {taker}%" in " ".join(as_text(report).split())
 

@@ -17,5 +17,5 @@ FEES = (
         caught_by="fees", habits=like(funded, has_own_rates=True)),
     Planted("an own rate in a contract is never removed", "", "fees",
         edited(Contract.set_own_rates, {"own_fees.pop(account, None)": "pass"}), (),
-        nodes=1, steps=2000, habits=like(with_futures, has_own_rates=True)),
+        nodes=1, steps=2000, habits=like(with_futures, has_own_rates=True), seed=2),
 )  # fmt: skip
