@@ -78,6 +78,7 @@ class ObservedSession(ClientSession):
         new_stream = partial(SimulatedBatchingStream, self._client)
         super().__init__(MachineWire(), nodes, name="", window=window, new_stream=new_stream)
         self._loop = self._client.loop
+        self._opening.has_succeeded = True  # the simulated client opens the session
         self.driver = calls.driver = SessionDriver(nodes.given, calls, self)
 
     def session_over(self, error, tickets):

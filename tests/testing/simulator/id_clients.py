@@ -66,6 +66,7 @@ class IdClient(SimulatedClient):
         session = client.session
         session.is_self_renewing = False
         session._loop = self.loop
+        session._opening.has_succeeded = True  # the simulated client opens the session
         session._nodes = SimpleNamespace(answered=nothing)
         session._calls = SimpleNamespace(while_leading=lambda _leader, call: call, error_for=lambda error: error)
         session._new_stream = partial(SimulatedOrderStream, self) if self.product is ExchangeClient else _idle_stream
