@@ -163,7 +163,7 @@ async def test_a_cancelled_call_and_a_refused_one_survive_two_lost_answers(venue
 async def test_a_call_that_one_leader_refused_is_not_executed_by_the_next(venue, proposed, monkeypatch):
     async with venue() as at:
         with monkeypatch.context() as first_leader:
-            first_leader.setattr(funding, "find_asset", not_found)
+            first_leader.setattr(funding, "translate", not_found)
             refused = at.deposit()
             await until(lambda: proposed and at.backend.held)
         behind = at.deposit()
@@ -176,7 +176,7 @@ async def test_a_call_that_one_leader_executed_is_not_reported_as_refused_by_the
     async with venue() as at:
         executed = at.deposit()
         await until(lambda: proposed and at.backend.held)
-        monkeypatch.setattr(funding, "find_asset", not_found)
+        monkeypatch.setattr(funding, "translate", not_found)
         behind = at.buy()
         at.lose_answers()
         assert await outcomes(executed, behind) == [UnknownOutcomeError, None]
@@ -203,7 +203,7 @@ async def test_an_older_leader_that_refuses_calls_in_flight_fails_only_those(ven
         calls = [at.deposit(), at.deposit(asset="EUR"), at.buy()]
         await until(lambda: len(proposed) == 3 and at.backend.held)
         older.append(True)
-        monkeypatch.setattr(funding, "find_asset", not_found)
+        monkeypatch.setattr(funding, "translate", not_found)
         at.lose_answers()
         assert await outcomes(*calls) == [UnknownOutcomeError, UnknownOutcomeError, None]
         assert await at.total() == 10

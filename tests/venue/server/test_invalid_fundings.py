@@ -166,6 +166,7 @@ async def test_another_funding_with_a_consumed_number_is_no_repeat(venue):
         row = deposit(1, "EUR", "5", number=1)
         await refusal(fund([row], request_id="row"))
         await client.add_asset("EUR", 2)
+        assert (await refusal(fund([deposit(1, "EUR", "5.00", number=1)]))).reason == "UNKNOWN_ASSET"
         for other in deposit(1, "EUR", "6", number=1), deposit(1, "CHF", "5", number=1), deposit(1, "USD", 5, number=1):
             assert (await refusal(fund([other]))).reason == "NUMBER_REUSED"
             with pytest.raises(InvalidArgumentError):

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Final
 
+from matchengine.exchange.decimals import MAX_TEXT, parse_units
 from matchengine.exchange.funding import AUTO_SOURCE
 from matchengine.exchange.money_codec import NO_ASSET, FundingRequest, MoneyOutcome
 from matchengine.exchange.types import MovementKind, Reason
@@ -60,8 +61,11 @@ def wire_outcomes(
 
 
 def _digest(funding: pb.Funding) -> bytes:
+    # As in a packed request, 5 and 5.00 are the same amount.
+    units, reason = parse_units(funding.amount, MAX_TEXT, 10 ** (2 * MAX_TEXT))
+    amount = funding.amount if reason else units
     # The words of ``invalid`` are left out, because they may differ between two releases of a client.
-    terms = funding.kind, funding.account, funding.to_account, funding.asset, funding.amount, bool(funding.invalid)
+    terms = funding.kind, funding.account, funding.to_account, funding.asset, amount, bool(funding.invalid)
     return blake2b(ascii((funding.source, funding.number, *terms)).encode(), digest_size=_DIGEST_BYTES).digest()
 
 
