@@ -8,15 +8,18 @@ from random import Random
 import pytest
 from compared_histories import compare, on_kernel
 from damaged_snapshots import damaged_snapshot, outcome
-from exchange_tools import BUY, SELL, batch, cancel, listed, new, reports, rules_batch
+from exchange_tools import BUY, SELL, batch, cancel, limits_batch, listed, new, reports, rules_batch
+from funded_flow import ACCOUNTS, COIN, FEE_ACCOUNT, SETUP, USD, executed, funded_flow
 from implementations import BUILDS, ReferenceEngine, every_build, needs_kernel, restored
 from large_history import large_history
 from told_events import difference, play
 from worked_examples import Market
 
+from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import ExecType, Phase, Reason, Rule
+from matchengine.exchange.money_codec import AssetNaming, pack_naming
+from matchengine.exchange.types import NO_OWN_RATE, CommandType, ExecType, Limit, Phase, Reason, Rule
 from tiers import ci
 
 SEEDS = range(96)
@@ -57,6 +60,36 @@ def test_where_sweeps_activate_stops(seed):
         if command.startswith("D1"):
             kernel.engine = restored(kernel.engine)
             reference.engine = restored(reference.engine)
+
+
+def changing_rates(seed):
+    """A funded flow in which own rates change after every batch, and the maximum rate and the fee mode now and then."""
+    chance = Random(seed)
+    yield from SETUP
+    for number, packed in enumerate(funded_flow(seed)[len(SETUP) :], 1):
+        yield packed
+        maker = Limit.MAKER_FEE, chance.choice((NO_OWN_RATE, -3333, -500, 0, 3333))
+        taker = Limit.TAKER_FEE, chance.choice((NO_OWN_RATE, 0, 100, 3333))
+        yield limits_batch(chance.choice(ACCOUNTS), maker, taker, instrument=chance.choice((1, 1, 2)))
+        if number % 30 == 0:
+            max_fee, is_fee_received = chance.choice(((1000, False), (3333, False), (0, True)))
+            yield batch(*(CommandRecord(CommandType.CANCEL_ALL, account=account).pack() for account in ACCOUNTS))
+            yield rules_batch((Rule.MAKER_FEE, 200), (Rule.TAKER_FEE, 700))
+            yield pack_naming(AssetNaming(1, COIN, USD, FEE_ACCOUNT, max_fee, is_fee_received))
+
+
+@needs_kernel
+@pytest.mark.parametrize("seed", range(6))
+def test_where_own_rates_change_under_resting_orders(seed):
+    kernel = MatchingEngine(is_recorded=True)
+    reference = ReferenceEngine(is_recorded=True)
+    for index, packed in enumerate(changing_rates(seed), 1):
+        assert executed(kernel, packed, index) == executed(reference, packed, index), index
+        kernel.check()
+        if index % 40 == 0:
+            assert b"".join(kernel.snapshot()) == b"".join(reference.snapshot()), index
+            # A snapshot is refused if money is not conserved, or if a balance is negative.
+            kernel = restored(kernel, is_recorded=True)
 
 
 @needs_kernel

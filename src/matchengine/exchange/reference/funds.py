@@ -147,7 +147,7 @@ def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
     return -((prepaid - amount * rate) // WHOLE_RATE)
 
 
-def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: Liquidity) -> int:
+def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: int) -> int:
     """The fee of one side of a trade below the level RUNNING_FEES, where each fill is rounded by itself."""
     amount = _charged(assets, side, price, quantity)
     taker_fee = fee_of(amount, rules[Rule.TAKER_FEE])
