@@ -217,3 +217,14 @@ def test_a_command_after_a_quiet_time_forgets_only_some_keys_also_in_a_restored_
         counts.append(len(log.machine.first_answers.in_order))
         log.restart()
     assert counts == [5, 3, 3, 4]
+
+
+def test_the_keys_in_a_snapshot_share_their_chunks():
+    log = Owners(KEY_SHARES)
+    session = log.open()
+    for sequence in range(1, 101):
+        key = IdempotencyKey(bytes([sequence]) * KEY_BYTES, NOON)
+        log.put(with_key(SessionCommand(session, sequence, sequence - 1, b"1"), key).envelope(), NOON)
+    assert len(log.machine.first_answers.in_order) == 100
+    names = [kept.name for kept in log.machine.first_answers.in_order]
+    assert any(all(name in chunk for name in names) for chunk in log.machine.snapshot())

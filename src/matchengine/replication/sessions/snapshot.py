@@ -150,11 +150,23 @@ def _frames(
         for sequence, answer in answers:
             for piece in pieces(answer, CHUNK_BYTES):
                 yield _frame(_FRAME_ANSWER, _U64.pack(sequence) + piece)
-    yield from map(_frame_of_answer, first_answers)
+    yield from _chunks_of_answers(first_answers)
     for chunk in inner:
         for piece in pieces(chunk, CHUNK_BYTES):
             yield _frame(_FRAME_INNER, piece)
     yield _frame(_FRAME_END, b"")
+
+
+def _chunks_of_answers(first_answers: list[KeptAnswer]) -> Iterator[bytes]:
+    """Many frames in each chunk: there may be a million, and a chunk can cost its writer a system call."""
+    chunk = bytearray()
+    for kept in first_answers:
+        chunk += _frame_of_answer(kept)
+        if len(chunk) >= CHUNK_BYTES:
+            yield bytes(chunk)
+            chunk.clear()
+    if chunk:
+        yield bytes(chunk)
 
 
 def _frame_of_answer(kept: KeptAnswer) -> bytes:
