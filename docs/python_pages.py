@@ -334,7 +334,7 @@ def sections_of(module: str) -> dict[str, Section]:
         section = found[name] = public_section(imported, name)
         found |= {f"{name}.{member.name}": member for member in section.members}
     signatures = " ".join(section.signature for section in found.values())
-    found |= {name: group_section(name) for name in sorted(groups_in(signatures))}
+    found |= {name: group_section(name) for name in sorted(groups_in(signatures)) if name not in found}
     return found
 
 
