@@ -281,11 +281,12 @@ def asynchronous_class(name: str) -> str:
 
 @cache
 def keyword_groups() -> dict[str, type]:
-    """The TypedDicts of the package by name.  Signatures name them, as in ``**terms: Unpack[OrderTerms]``."""
+    """The public TypedDicts of the package by name.  Signatures name them, as in ``**terms: Unpack[OrderTerms]``."""
     public_names()  # imports the modules
     modules = [module for name, module in sys.modules.items() if name.startswith("matchengine.")]
     values = [value for module in modules for value in vars(module).values()]
-    return {value.__name__: value for value in values if is_typeddict(value) and is_ours(value)}
+    groups = [value for value in values if is_typeddict(value) and is_ours(value)]
+    return {group.__name__: group for group in groups if not group.__name__.startswith("_")}
 
 
 def groups_in(signature: str) -> list[str]:

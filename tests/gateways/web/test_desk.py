@@ -9,7 +9,7 @@ import pytest
 from running_gateway import KEYS, Trader, WebCaller, shorten_journal
 
 from command_line import run_here
-from matchengine import BUY, SELL
+from matchengine import BUY, SELL, FundingError
 from matchengine.exchange.codec import Definition, pack_batch, pack_definition, pack_setting
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -343,3 +343,10 @@ def test_a_repetition_completes_a_listing_that_has_only_its_assets(desk):
     asked = ACME | {"feeAccount": 9, "takerFee": 50}
     assert desk.do("instrument", **asked)["text"].startswith("listed")
     assert desk.do("instrument", **asked)["text"].startswith("done before")
+
+
+@pytest.mark.ci
+def test_an_invalid_funding_that_consumed_its_number_is_not_listed_as_a_deposit(desk):
+    with pytest.raises(FundingError):
+        desk.client.deposit(1, "NONE", "1", source="bank", number=1, consume_invalid=True)
+    assert desk.read("actions")["actions"][-1]["what"] == "invalid instruction bank 1 (no effect)"

@@ -70,9 +70,9 @@ class ExchangeClient(FuturesClient):
 
     It connects at its first call, or at once with ``async with``, and again after a failure.
 
-    Most methods take prices and quantities as decimal strings.  Concurrent calls share log entries, so one client for
-    many coroutines is much faster than a client for each.  :meth:`submit`, :meth:`apply` and :meth:`slices` instead
-    send one batch unchanged, which must fit in a log entry.
+    Most methods take prices and quantities as a ``DecimalValue``: a decimal string, a Decimal or an int.  Concurrent
+    calls share log entries, so one client for many coroutines is much faster than a client for each.  :meth:`submit`,
+    :meth:`apply` and :meth:`slices` instead send one batch unchanged, which must fit in a log entry.
 
     A rejected order is a report, not an exception.  A call that waits ``timeout_s`` without a response raises
     UnknownOutcomeError, and its command may still take effect once, unless the error is a NotSentError.  If the session

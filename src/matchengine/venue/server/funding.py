@@ -254,7 +254,7 @@ def translate(engine: MatchingEngine, funding: pb.Funding) -> FundingRequest | F
 
 
 def _check_source(funding: pb.Funding) -> None:
-    is_ending = funding.kind in ENDINGS
+    is_ending = int(funding.kind) in ENDINGS
     if not (funding.source or funding.number or is_ending):
         return
     check_name("source", funding.source, MAX_NAME_BYTES)
