@@ -9,6 +9,7 @@ import threading
 
 import pytest
 
+from async_waiting import until
 from matchengine import BlockingClient, Client, ExchangeClient, sync
 from matchengine.errors import NoLeaderError, NotSentError, RefusedError, SessionRefusedError, StoppedError
 from matchengine.replication.client.opening import Opening
@@ -118,7 +119,7 @@ async def test_first_calls_share_one_session_keep_their_order_and_survive_those_
         client.timeout_s = TIMEOUT_S
         cancelled, *calls = [asyncio.create_task(client.apply(b"%d" % number)) for number in range(4)]
         submitted = asyncio.create_task(client.submit(b"4"))
-        await asyncio.sleep(SHORT_S)
+        await until(lambda: client._commands._gathering._calls_in_flight > 1)
         cancelled.cancel()
         cluster.leader = cluster.nodes[0]
         await asyncio.gather(*calls, await submitted)
@@ -165,7 +166,7 @@ async def test_the_first_order_with_a_window_waits_for_the_leaders_clock(exchang
 async def test_a_close_ends_the_first_calls_and_is_final():
     client = Client(NOWHERE, timeout_s=TIMEOUT_S)
     waiting = [asyncio.create_task(call) for call in (client.apply(b"x"), client.submit(b"x"), client.open())]
-    await asyncio.sleep(SHORT_S)
+    await until(lambda: len(client.session._opening._waiters) == len(waiting))
     await client.close()
     for call in (*waiting, client.apply(b"x"), client.query(b"x"), client.open()):
         with pytest.raises(StoppedError):

@@ -192,7 +192,7 @@ class BlockingClient(Generic[X]):
         if owner._connects_itself or owner._entering.has_succeeded:
             return self._run(work)
         try:
-            self._run(owner._entering.wait())
+            self._run(owner._open())
         except BaseException:
             work.close()
             raise
