@@ -166,7 +166,7 @@ async def test_the_first_order_with_a_window_waits_for_the_leaders_clock(exchang
 async def test_a_close_ends_the_first_calls_and_is_final():
     client = Client(NOWHERE, timeout_s=TIMEOUT_S)
     waiting = [asyncio.create_task(call) for call in (client.apply(b"x"), client.submit(b"x"), client.open())]
-    await until(lambda: len(client.session._opening._waiters) == len(waiting))
+    await until(lambda: len(client.session._opening._waiters) == 2)  # the two commands wait as one batch
     await client.close()
     for call in (*waiting, client.apply(b"x"), client.query(b"x"), client.open()):
         with pytest.raises(StoppedError):
