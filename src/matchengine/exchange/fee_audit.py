@@ -17,7 +17,7 @@ from matchengine.exchange.full_reports import FullReport, Liquidity, SettlementP
 from matchengine.exchange.money_audit import ImbalanceError
 from matchengine.exchange.types import WHOLE_RATE, CommandType, ExecType, Rule
 
-#: These change the fee mode or the maximum rate, or move the rates to an instrument's new number.
+#: The kinds of batches that can change the fee mode or the maximum rate, or give an instrument a new number.
 _DEFINITIONS: Final = (layout.KIND_INSTRUMENT, layout.KIND_INSTRUMENT_ASSETS, layout.KIND_SPOT_LISTING)
 _RATE_SETTINGS: Final = {
     *((CommandType.SET_LIMIT, limit) for limit in OWN_RATES),
@@ -43,7 +43,7 @@ def _may_change_rates(batch: bytes) -> bool:
         kind = batch_header(batch).kind
         settings = unpack_batch(batch) if kind == layout.KIND_RULES else []
     except ValueError:
-        # Invalid bytes set nothing, but their time can end an auction.
+        # A malformed batch changes no rate.  It can still have fills, if an auction was due at its time.
         return False
     return kind in _DEFINITIONS or any((each.type, each.setting) in _RATE_SETTINGS for each in settings)
 

@@ -54,7 +54,6 @@ PEGGED: Final = "P"
 #: OrdType (40): market if touched, a take-profit order.  FIX 4.4 has no type for one with a limit, so this is both.
 IF_TOUCHED: Final = "J"
 _MARKET: Final = "1"
-_LIMIT: Final = "2"
 LIMIT: Final = "2"
 #: ExecInst (18), which may have the first of these beside a peg.
 POST_ONLY: Final = "6"
@@ -311,7 +310,7 @@ def _mass_cancel(message: Message) -> pb.CancelAll:
 def _can_be_by_amount(message: Message) -> bool:
     kind = message.get(Tag.OrdType)
     is_ioc = TIMES_IN_FORCE[message.get(Tag.TimeInForce)] == pb.TIME_IN_FORCE_IOC
-    never_rests = kind == _MARKET or (kind == _LIMIT and is_ioc)
+    never_rests = kind == _MARKET or (kind == LIMIT and is_ioc)
     return never_rests and is_zero(message.get(Tag.OrderQty))
 
 
