@@ -19,7 +19,7 @@ from matchengine import (
     UnknownOutcomeError,
 )
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.ingress.id_shares import IdShares
+from matchengine.replication.host.id_shares import IdShares
 from matchengine.replication.server.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionLimits, end_named_envelope
 from matchengine.replication.sessions.keyed import KEPT_NS

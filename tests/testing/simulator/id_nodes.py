@@ -20,8 +20,8 @@ from matchengine.replication.client.grpc_stream import GrpcStream
 from matchengine.replication.client.shared_reads import rpc_error
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.forwarding import Forwarder
+from matchengine.replication.host.id_shares import IdShares
 from matchengine.replication.host.peer_calls import settler
-from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.ingress.request_stream import RequestStream
 from matchengine.replication.server import stream_handler
 from matchengine.replication.server.errors import failure_of

@@ -16,8 +16,8 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import StateMachine, require_machine
 from matchengine.replication.host.group import Group
 from matchengine.replication.host.host import Host
+from matchengine.replication.host.id_shares import IdShares
 from matchengine.replication.host.measurements import Metric, ReadMetric
-from matchengine.replication.ingress.id_shares import IdShares
 from matchengine.replication.raft.types import Index, Term
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.server_settings import ServerSettings

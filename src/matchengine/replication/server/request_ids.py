@@ -21,7 +21,7 @@ from weakref import WeakValueDictionary
 from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import CLIENT, caller_identity
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
-from matchengine.replication.ingress.id_shares import Reservation
+from matchengine.replication.host.id_shares import Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, key_name, result_not_kept, used_for_another
 from matchengine.replication.machines.earlier_json import earlier_json
 from matchengine.replication.server.checks import require_level

@@ -15,7 +15,7 @@ import grpc
 from matchengine.errors import MatchEngineError, NotLeaderError
 from matchengine.replication.admission.caller import client_name
 from matchengine.replication.contracts.levels import SESSION_RULES
-from matchengine.replication.ingress.id_shares import IdShares
+from matchengine.replication.host.id_shares import IdShares
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests

@@ -21,7 +21,7 @@ from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, report
 from matchengine.replication.admission.caller import CALLER, CLIENT, caller_identity
 from matchengine.replication.contracts.levels import KEY_SHARES
 from matchengine.replication.host.clock_watch import GivenClock
-from matchengine.replication.ingress.id_shares import Reservation
+from matchengine.replication.host.id_shares import Reservation
 from matchengine.replication.ingress.request_ids import has_request_ids
 from matchengine.replication.server.sessions import leader_time_ns, sessions_of
 from matchengine.replication.sessions.envelopes import ANSWER

@@ -12,7 +12,6 @@ from contextlib import asynccontextmanager
 from decimal import Decimal
 from typing import Final
 
-from matchengine.exchange.types import WHOLE_RATE
 from matchengine.gateways.web.server.api_errors import ApiError, rejection, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
@@ -169,8 +168,7 @@ async def _is_easily_paid(spot: Spot, reader: ExchangeReader, order: pb.NewOrder
     offered = total(ZERO, *(Decimal(level.quantity) for level in book.asks))
     is_cost_known = bool(book.asks) and (bool(order.amount) or Decimal(order.quantity) <= offered)
     # No account pays more than the maximum rate, so its own rate need not be read.
-    max_rate = Decimal(status.instrument.assets.max_fee) / WHOLE_RATE
-    return is_cost_known and _lack_of_funds(order, status, book, held, [], max_rate) is None
+    return is_cost_known and _lack_of_funds(order, status, book, held, [], commissions.max_rate(status)) is None
 
 
 def _lack_of_funds(

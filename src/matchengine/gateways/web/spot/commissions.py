@@ -10,6 +10,7 @@ from matchengine.gateways.web.server.numbers import ZERO, fixed
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.account_fees import fees_in
 
+_MILLION: Final = 1_000_000
 _NO_RATES: Final = {"maker": fixed(ZERO), "taker": fixed(ZERO)}
 _BY_SIDE: Final = {"buyer": fixed(ZERO), "seller": fixed(ZERO)}
 _NO_DISCOUNT: Final = {
@@ -29,7 +30,12 @@ def rates(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> d
         millionths = {"maker": own.maker_fee, "taker": own.taker_fee}
     else:
         millionths = {"maker": rules.maker_fee - rules.maker_rebate, "taker": rules.taker_fee}
-    return {role: fixed(Decimal(rate) / 1_000_000) for role, rate in millionths.items()}
+    return {role: fixed(Decimal(rate) / _MILLION) for role, rate in millionths.items()}
+
+
+def max_rate(market: pb.InstrumentStatusResponse) -> Decimal:
+    """The highest rate that a buyer can pay on top of the notional."""
+    return Decimal(market.instrument.assets.max_fee) / _MILLION
 
 
 def fee_row(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, str]:
