@@ -173,6 +173,24 @@ async def test_a_close_ends_the_first_calls_and_is_final():
             await call
 
 
+@pytest.mark.parametrize("failed_opens", [0, 2])
+async def test_a_client_that_was_closed_without_having_been_open_can_be_opened(memory_cluster, failed_opens):
+    async with memory_cluster(1) as cluster:
+        client = Client(address(cluster), timeout_s=SHORT_S)
+        cluster.leader = None
+        await client.close()
+        for _ in range(failed_opens):
+            with pytest.raises(NoLeaderError):
+                await client.open()
+            await client.close()
+        cluster.leader, client.timeout_s = cluster.nodes[0], TIMEOUT_S
+        async with client:
+            assert await client.apply(b"x") == b"did x"
+            assert await client.query(b"") == b"1"
+        with pytest.raises(StoppedError):
+            await client.open()
+
+
 # --- blocking clients ----------------------------------------------------------------------
 
 
@@ -213,14 +231,26 @@ async def test_the_first_calls_of_threads_share_one_session(memory_cluster):
     assert not has_client_thread()
 
 
-def test_a_blocking_client_that_was_closed_unused_stays_closed():
+def test_no_call_opens_a_blocking_client_that_was_closed_unused():
     reader = sync.ExchangeReader(NOWHERE)
     other = reader.for_account(2)
     reader.close()
-    for call in (reader.open, reader.assets, other.assets):
+    for call in (reader.assets, other.assets):
         with pytest.raises(RefusedError, match="it was closed"):
             call()
     assert not has_client_thread()
+
+
+async def test_a_blocking_client_that_was_closed_unused_can_be_opened_once(memory_cluster):
+    def script(client):
+        client.close()
+        with client:
+            assert client.apply(b"x") == b"did x"
+        with pytest.raises(RefusedError, match="it was closed"):
+            client.open()
+
+    async with memory_cluster(1) as cluster:
+        await asyncio.to_thread(script, sync.Client(address(cluster)))
 
 
 class Flaky:

@@ -88,12 +88,15 @@ class BlockingClient(Generic[X]):
         return call
 
     def open(self) -> None:
-        """Connect now, instead of at the first call.  You may repeat it after a failure, but not after a close."""
+        """Connect now, instead of at the first call.  You may repeat it after a failure."""
         if self._owner is not self:
             return
         self._require_own_process()
         with self._giving:
             self._openers += 1
+            # A program may close a client before it opens it, for example between two attempts.
+            if not self._process:
+                self._is_closed = False
         try:
             self._run(self._open())
         finally:
@@ -122,7 +125,9 @@ class BlockingClient(Generic[X]):
             await self._client.__aexit__(None, None, None)
 
     def close(self) -> None:
-        """Close the session and the connections for good, and stop the thread.  A forked child leaves its parent's.
+        """Close the session and the connections, and stop the thread.  A forked child leaves its parent's.
+
+        Later calls raise RefusedError, and so does :meth:`open` if the client has been open.
 
         Called by the garbage collector or on the client's own thread, it returns at once, and the client closes soon.
         """

@@ -232,7 +232,7 @@ class ClientSession(Generic[C, A]):
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
         require_grpc_threads()
-        self._require_usable()
+        self._begin_open()
         self._calls.timeout_s = timeout_s
         try:
             is_open = await self._opens_within(timeout_s)
@@ -242,6 +242,12 @@ class ClientSession(Generic[C, A]):
                 await self._opening.abandon()
         if not is_open:
             raise await self._why_not_open(timeout_s)
+
+    def _begin_open(self) -> None:
+        # A program may close a client before it opens it, for example between two attempts.
+        if not self.is_needed:
+            self._is_closed = False
+        self._require_usable()
 
     async def _opens_within(self, timeout_s: float) -> bool:
         try:
@@ -382,7 +388,7 @@ class ClientSession(Generic[C, A]):
 
     def forgo(self, reason: MatchEngineError) -> None:
         """Count as open without a session at the cluster; each command raises ``reason``."""
-        self._require_usable()
+        self._begin_open()
         self._opening.has_succeeded = True
         self.driver.end(reason)
 

@@ -58,7 +58,10 @@ class SessionClient(Generic[C, A]):
         await self.session.open(self.timeout_s)
 
     async def close(self) -> None:
-        """Close the session and the connections for good.  Commands in flight or later raise StoppedError."""
+        """Close the session and the connections.
+
+        Commands in flight or later raise StoppedError, and so does :meth:`open` if the client has been open.
+        """
         try:
             await self.session.close()
         finally:
