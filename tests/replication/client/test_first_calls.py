@@ -11,9 +11,16 @@ import pytest
 
 from async_waiting import until
 from matchengine import BlockingClient, Client, ExchangeClient, sync
-from matchengine.errors import NoLeaderError, NotSentError, RefusedError, SessionRefusedError, StoppedError
+from matchengine.errors import (
+    NoLeaderError,
+    NotSentError,
+    RefusedError,
+    SessionExpiredError,
+    SessionRefusedError,
+    StoppedError,
+)
 from matchengine.replication.client.opening import Opening
-from matchengine.replication.sessions import SessionLimits
+from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.store import StoreClient
 from waiting import TIMEOUT_S
 
@@ -148,6 +155,32 @@ async def test_a_refused_session_is_asked_for_again(memory_cluster):
                         await client.apply(b"refused")
             assert await client.apply(b"x") == b"did x"
         assert cluster.recorder.commands == [b"x"]
+
+
+@pytest.mark.parametrize("window", [1, 2])
+async def test_a_loop_of_submits_stops_at_the_end_of_its_session(memory_cluster, window):
+    async def submit_all(client, futures):
+        for _ in range(window + 1):
+            futures.append(await client.submit(b"lost"))
+
+    async with memory_cluster(1) as cluster, Client(address(cluster), window=window) as client:
+        for _ in range(2):
+            cluster.apply(close_envelope(client.session.session_id))
+            futures = []
+            with pytest.raises(SessionExpiredError):
+                await submit_all(client, futures)
+            await asyncio.gather(*futures, return_exceptions=True)
+            assert await (await client.submit(b"x")) == b"did x"
+        assert cluster.recorder.commands == [b"x", b"x"]
+
+
+async def test_a_submit_after_an_explicit_renewal_is_sent(memory_cluster):
+    async with memory_cluster(1) as cluster, Client(address(cluster)) as client:
+        cluster.apply(close_envelope(client.session.session_id))
+        with pytest.raises(SessionExpiredError):
+            await (await client.submit(b"lost"))
+        client.session.renew()
+        assert await (await client.submit(b"x")) == b"did x"
 
 
 async def test_a_query_needs_no_session(memory_cluster):

@@ -125,6 +125,7 @@ class Client(SessionClient[bytes, bytes]):
         self._queries = GatheredQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
         self.session.is_self_renewing = True
+        self.session.reports_gaps = True
 
     async def open(self) -> None:
         """Find the leader and open a session.  With a viewer's certificate, the client has no session and only reads.

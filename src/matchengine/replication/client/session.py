@@ -161,6 +161,11 @@ class ClientSession(Generic[C, A]):
         self.watch: Callable[[], None] | None = None
         #: Whether the next command opens a new session after this one has ended.  No command moves to the new session.
         self.is_self_renewing = False
+        #: Whether :meth:`submit` raises once after the session has ended with its last command unanswered.  Its caller
+        #: may not have looked at that future yet, and would continue after a gap in the new session.
+        self.reports_gaps = False
+        self._last_submitted: Ticket[A] | None = None
+        self._gap: MatchEngineError | None = None
         #: The owner's last step of the opening.  It limits its own time, and no command is sent until it has succeeded.
         self.before_commands: Callable[[], Awaitable[None]] | None = None
         #: Why the last stream could not be opened, if that takes time.
@@ -248,6 +253,7 @@ class ClientSession(Generic[C, A]):
         if not self.is_needed:
             self._is_closed = False
         self._require_usable()
+        self._gap = None
 
     async def _opens_within(self, timeout_s: float) -> bool:
         try:
@@ -360,6 +366,7 @@ class ClientSession(Generic[C, A]):
         """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
         has_ended = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
+        self._gap = None
         if self.is_open and has_ended:
             self.begin_call()
             self._begin_anew()
@@ -418,6 +425,10 @@ class ClientSession(Generic[C, A]):
         await self._take_room()
         if self._waiting_in_line:
             await self._wait_in_line()
+        if self._gap is not None:
+            gap, self._gap = self._gap, None
+            self._room.release()
+            raise gap
         return self._queue(command, heard, keeps=keeps)
 
     async def _wait_in_line(self) -> None:
@@ -477,6 +488,8 @@ class ClientSession(Generic[C, A]):
         future: asyncio.Future[A] = asyncio.get_running_loop().create_future()
         ticket = Ticket(future, heard, keeps=keeps)
         ticket.on_end = self._room.release
+        if self.reports_gaps:
+            self._last_submitted = ticket
         self.driver.add(command, ticket)
         return future
 
@@ -573,6 +586,8 @@ class ClientSession(Generic[C, A]):
     def session_over(self, error: MatchEngineError, tickets: list[Ticket[A]]) -> None:
         """The session has ended; these commands have no answer."""
         self._failure = error
+        if self._last_submitted in tickets:
+            self._gap = error
         if self._unary_call is not None:
             self._unary_call.cancel()
         if self._opened is not None and not self._opened.done():
@@ -598,6 +613,8 @@ class ClientSession(Generic[C, A]):
 
     def answered(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Take an answer, or its last slice, and complete the command."""
+        if ticket is self._last_submitted:
+            self._last_submitted = None  # or it would keep an answer of any size alive
         if ticket.on_end is not None:
             ticket.on_end()
             self._nodes.answered(self.driver.leader)
