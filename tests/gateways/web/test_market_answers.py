@@ -70,7 +70,7 @@ def test_of_a_tick_table_the_filter_has_the_step_at_the_last_price(rules, last_p
 
 def test_fees_are_those_that_a_market_charges():
     def rates(**status):
-        return [*fee_row(pb.InstrumentStatusResponse(**status)).values()][1:]
+        return [*fee_row(pb.InstrumentStatusResponse(**status), pb.AccountResponse()).values()][1:]
 
     assert rates(rules={"taker_fee": 1000}) == ["0.00000000", "0.00000000"], "it books no positions"
     assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == [
