@@ -1,8 +1,8 @@
-"""The engine: a packed batch in, a packed answer out.
+"""The matching engine: a deterministic state machine that turns a packed batch into a packed answer.
 
-It has all that is not about orders: headers, time, instruments, calendars, grants, the sessions of gateways, the
-treasury and the clearing house.  The rest is in its :class:`~.books.Books`, which are the kernel or the
-reference book.
+Matching itself is done by the :class:`~.books.Books`, which are either the compiled kernel or the reference book.  The
+engine handles everything around it: batch headers, exchange time, instruments, calendars, grants, gateway sessions, the
+treasury and the clearing house.
 """
 
 from __future__ import annotations
@@ -74,14 +74,14 @@ except ImportError:
 
 #: Commands and fills per step.  The largest batch of orders nearly always fits, because a node pauses between steps.
 _WORK: Final = 8192
-#: The work within which a batch of few orders is answered without steps.
+#: The work budget of the fast path, which answers a small batch at once instead of in steps.
 _LITTLE_WORK: Final = _WORK // 8
-#: Settings of calendars per step.
+#: Rule changes from calendars that are applied per step.
 _SETTINGS_AT_ONCE: Final = 64
-#: Accounts that loading checks per step.
+#: Accounts that are checked per step while a snapshot is loaded.
 _ACCOUNTS_AT_ONCE: Final = 8192
 
-#: The types of the records in batches of rules.
+#: The command types that a batch of rules may contain.
 _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
 _SETTINGS_WITH_FUTURES: Final = _SETTINGS_AND_CANCEL + bytes(sorted(OPERATOR_FUTURES_COMMANDS))
@@ -92,19 +92,20 @@ _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
 
 _T = TypeVar("_T")
 _Chunks: TypeAlias = tuple[bytes, ...]
-#: None after each piece of work; at last the answer with all reports, and that for the sender.
+#: Yields None after each piece of work, and finally (the answer with all reports, the answer for the sender).
 _Steps: TypeAlias = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
 class MatchingEngine(EngineQueries):
     """Price-time priority over several instruments, at the feature level ``level``.
 
-    The cost of a query grows with its result; for prices that is the number of levels, not of orders.  ``seed`` is for
-    the hash tables of the kernel.  If it is secret, clients cannot choose ids that collide.  No answer and no state
-    depends on it.  ``is_recorded`` says whether the engine makes book updates and full reports.
+    The cost of a query grows with the size of its result; a depth query costs per price level, not per order.  ``seed``
+    seeds the kernel's hash tables.  If it is secret, clients cannot choose ids that collide.  Answers and state do not
+    depend on it.  ``is_recorded`` says whether the engine produces book updates and full reports.
 
     The kernel executes the levels from :data:`~.levels.KERNEL_LEVEL` on, if it is compiled and ``kernel`` is True.
-    Otherwise the reference book does.  After a change has failed, every use but :meth:`restore` raises RuntimeError.
+    Otherwise the reference book does.  If an exception interrupts a state change, the engine raises RuntimeError until
+    :meth:`restore` is called.
     """
 
     def __init__(
@@ -119,18 +120,19 @@ class MatchingEngine(EngineQueries):
         self._treasury = Treasury()
         #: Which accounts traders may act for.
         self.grants = Grants()
-        #: Who speaks for the clients of gateways.
+        #: Which gateway owns each client session, and the session's sequence numbers.
         self.gateway_sessions = GatewaySessions()
         #: When instruments trade.
         self.calendars = Calendars()
-        #: How often this node has seen what is listed change, for those who follow instruments.
+        #: A node-local counter that rises whenever the listings may have changed, so that watchers know to re-read
+        #: them.
         self.listings = 0
         self._adopt(self._new_books(level), State())
 
     def _new_books(self, level: int) -> Books:
         if self._has_kernel and level >= levels.KERNEL_LEVEL:
             return compiled.Kernel(level, self._seed, self._is_recorded)
-        # Most programs never use the reference book, and it would add a tenth to the import of an order book.
+        # Imported late: most programs never use the reference book, and it would add a tenth to the import time.
         from matchengine.exchange.reference.books import ReferenceBooks  # noqa: PLC0415
 
         return ReferenceBooks(level, self._seed, self._is_recorded)
@@ -144,9 +146,9 @@ class MatchingEngine(EngineQueries):
     def _adopt(self, books: Books, futures: State) -> None:
         self._use(books, futures)
         self._outcome = _outcome_of(())
-        #: What the engine itself has let the books do ahead of the batch under way.
+        #: Outcomes of the internal batches, such as scheduled phase changes, that ran ahead of the current batch.
         self._ahead: list[BatchOutcome] = []
-        #: Those that the reference book has counted before the kernel took over.
+        #: The reason counts that the reference book had collected before the kernel took over.
         self._earlier_reasons: Counter[int] = Counter()
         self._is_changing = self._must_change_over = False
 
@@ -157,27 +159,27 @@ class MatchingEngine(EngineQueries):
 
     @property
     def time(self) -> int:
-        """Exchange time: the greatest stamp since its last repair, in nanoseconds since the epoch (0: none yet)."""
+        """Exchange time: the latest timestamp since the last clock repair, in nanoseconds since the epoch, or 0."""
         return self._time
 
     @property
     def is_on_kernel(self) -> bool:
-        """Whether the kernel has the orders now, and not the reference book."""
+        """Whether the orders are currently in the kernel rather than in the reference book."""
         return self._has_kernel and isinstance(self._books, compiled.Kernel)
 
     @property
     def kernel(self) -> Books | None:
-        """The kernel if it has the orders, for compiled callers.  A restore replaces it."""
+        """The kernel, for compiled callers, or None while the reference book is in use.  A restore replaces it."""
         return self._books if self.is_on_kernel else None
 
     # --- batches -----------------------------------------------------------------------------
 
     def execute(self, batch: bytes, time_ns: int, index: int = 0) -> bytes:
-        """Execute one packed batch at the leader's stamp, in nanoseconds; only a repair sets time back.
+        """Execute one packed batch at the leader's timestamp, in nanoseconds; only a clock repair sets time back.
 
-        :mod:`matchengine.exchange.layout` describes batch and answer.  Invalid bytes are answered with a rejection.
-        Only a newer layout version raises an error, NewerLayoutError, and changes nothing.  ``index`` is that of the
-        log entry, for full reports.
+        :mod:`matchengine.exchange.layout` describes the batch and the answer.  Invalid bytes are answered with a
+        rejection.  Only a newer layout version raises an error, NewerLayoutError, and changes nothing.  ``index`` is
+        the index of the log entry, which full reports carry.
         """
         execution = self.begin(batch, time_ns, None, index)
         while (chunks := execution.step()) is None:
@@ -187,16 +189,16 @@ class MatchingEngine(EngineQueries):
     def begin(
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None = None, index: int = 0
     ) -> BatchExecution:
-        """Begin to execute a batch in steps; the errors and the answer are those of :meth:`execute`.
+        """Begin to execute a batch in steps, with the same errors and the same answer as :meth:`execute`.
 
         Until the last step no other method may be called, because a command may be executed only in part.  If an
         execution is not finished, only :meth:`restore` makes the engine usable again.
 
-        With ``granted``, the answer has reports only of these accounts, and of those that their commands name.
+        With ``granted``, a report is in the answer only if its account is in these ranges or sent the command.
         """
         self._require_sound()
         if batch and batch[0] > layout.VERSION:
-            # To reject it would be an answer as well, and another one than that of replicas that know the version.
+            # A rejection would be a result too, and would differ from the result on replicas that know the version.
             raise layout.NewerLayoutError(
                 f"batch: layout version {batch[0]} is above {layout.VERSION}, the newest known here"
             )
@@ -206,7 +208,7 @@ class MatchingEngine(EngineQueries):
     def begin_few(
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int = 0
     ) -> bytes | BatchExecution:
-        """As :meth:`begin`, for a small batch; the answer itself if it has orders that need little work."""
+        """Like :meth:`begin`, with a fast path: return the answer directly if the batch's orders need little work."""
         due, (kind, count) = self.calendars.due, _kind_and_count(batch)
         if kind not in _ORDER_KINDS or self._is_changing or self._must_change_over or (time_ns >= due and due != NEVER):
             return self.begin(batch, time_ns, granted, index)
@@ -233,7 +235,7 @@ class MatchingEngine(EngineQueries):
     def _steps(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int) -> _Steps:
         if self._must_change_over:
             yield from self._change_over()
-        # Leaders' clocks differ, and a new leader's may be behind.  A stamp may also exceed what a snapshot can hold.
+        # A new leader's clock may be behind, so time only moves forward.  It is capped at what a snapshot can hold.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         if self._time >= self.calendars.due:
@@ -252,13 +254,13 @@ class MatchingEngine(EngineQueries):
             yield self._outcome.answer, self._outcome.answer
 
     def _match(self, granted: list[AccountRange] | None, *, is_screened: bool) -> _Steps:
-        """The steps of a batch that the books have begun."""
+        """Step through a batch that the books have begun, and filter the answer for its sender if ``is_screened``."""
         books = self._orders
         while not books.step(_WORK):
             yield None
         self._conclude(books.finish())
         answer = reports = self._outcome.answer
-        # The outcome stays until the next batch, and an answer may be large.
+        # The outcome is kept until the next batch, so drop its reference to the answer, which may be large.
         self._outcome.answer = ()
         if is_screened and (granted is not None or self._books.has_anonymous()):
             own = [books.own_reports(reports[0], ANSWER_HEADER_BYTES, granted)]
@@ -271,9 +273,10 @@ class MatchingEngine(EngineQueries):
         yield reports, answer
 
     def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None, None, None]:
-        """Set rules ahead of the batch under way, or for None just let time pass; the reports are among its notices."""
+        """Apply rule changes ahead of the current batch, whose notices get the reports; None only advances time."""
         for place, setting in enumerate(settings, 1):
-            # Each by itself: the next one depends on the phase, and all notices have the position 0.
+            # One batch per change: the next change depends on the resulting phase, and every notice must have the
+            # command position 0.
             record = (
                 pack_setting(CommandType.SET_RULE, setting.rule, setting.value, setting.instrument) if setting else b""
             )
@@ -282,7 +285,7 @@ class MatchingEngine(EngineQueries):
                 yield
 
     def _run_ahead(self, index: int, batch: bytes) -> Generator[None, None, BatchOutcome]:
-        """Let the books execute a batch ahead of the one under way."""
+        """Execute an internal batch ahead of the current one, and keep its outcome for :meth:`_conclude`."""
         self._orders.begin(batch, self._time, index)
         while not self._orders.step(_WORK):
             yield
@@ -290,12 +293,12 @@ class MatchingEngine(EngineQueries):
         return outcome
 
     def _conclude(self, outcome: BatchOutcome) -> None:
-        """Keep the outcome of the batch, with what has come ahead of it."""
+        """Store the batch's outcome, merged with the outcomes of the internal batches that ran ahead of it."""
         self._outcome = _joined(self._ahead, outcome, self._time) if self._ahead else outcome
         self._ahead = []
 
     def _turn_back(self, stamp: int) -> Iterator[None]:
-        """Repair an exchange time that is ahead of a stamp; 0 is none."""
+        """Repair the clock: set exchange time back to ``stamp`` if it is ahead.  A stamp of 0 is ignored."""
         if 0 < stamp < self._time:
             by, self._time = self._time - stamp, stamp
             self.calendars.turn_back()
@@ -311,7 +314,7 @@ class MatchingEngine(EngineQueries):
         end = BATCH_HEADER_BYTES + count * COMMAND_BYTES
         if kind == layout.KIND_ORDERS or (kind == layout.KIND_RULES and self._has_only_rules(batch)):
             return batch if end == len(batch) else None
-        # The texts are learned behind all other checks, because a malformed batch must change nothing.
+        # Text ids are registered only after all other checks, because a malformed batch must change nothing.
         if kind == layout.KIND_TEXT_ORDERS and self._level >= levels.TEXT_IDS:
             return batch[:end] if end <= len(batch) and self._books.add_texts(batch[end:]) else None
         if kind != layout.KIND_SESSION_ORDERS or self._level < levels.GATEWAY_SESSIONS:
@@ -326,11 +329,11 @@ class MatchingEngine(EngineQueries):
         allowed = _SETTINGS_AND_CANCEL if self._level >= levels.OPERATOR_CANCEL else _SETTINGS
         if self.futures.markets:
             allowed = _SETTINGS_WITH_FUTURES
-        # ``strip`` leaves nothing of the types if all are allowed.
+        # ``strip`` removes every byte exactly if all the command types are allowed.
         return self._level >= levels.RULES_AND_LIMITS and not command_types(batch[BATCH_HEADER_BYTES:]).strip(allowed)
 
     def _administer(self, batch: bytes, kind: int, count: int, index: int) -> Generator[None, None, BatchOutcome]:
-        """Execute a batch without command records; it yields after each piece of long work."""
+        """Execute an administrative batch, which has no command records; yields between pieces of long work."""
         if count == 1 and (listed := (yield from self._list(kind, batch[BATCH_HEADER_BYTES:], index))):
             self.listings += 1
             return self._answered(kind, [pack_listed(*listed)])
@@ -358,14 +361,14 @@ class MatchingEngine(EngineQueries):
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
                 return outcome
-        # An answer and not an error: the batch is in the log already, and every replica has to go on.
+        # Reject rather than raise: the batch is already in the log, and every replica has to continue past it.
         return self._refused(Reason.MALFORMED_BATCH, index)
 
     def _answered(self, kind: int, records: Sequence[bytes]) -> BatchOutcome:
         return _outcome_of((pack_answer_header(kind, len(records), self._time) + b"".join(records),))
 
     def _refused(self, reason: Reason, index: int) -> BatchOutcome:
-        """That of a whole batch that has changed nothing."""
+        """The outcome of a batch that is rejected as a whole and changes nothing."""
         rejected = ExecType.REJECTED, OrdStatus.REJECTED
         outcome = self._answered(layout.KIND_ORDERS, [ReportRecord(*rejected, reason=reason).pack()])
         if self._is_recorded:
@@ -379,37 +382,37 @@ class MatchingEngine(EngineQueries):
     def _lose_books(self) -> None:
         self._orders = self._books = cast("Books", _LostBooks())
 
-    # --- what the last batch has caused, each of it once ---------------------------------------
+    # --- the outputs of the last batch; each can be taken once ---------------------------------
 
     def take_notices(self) -> tuple[bytes, ...]:
-        """Reports about orders that ended by time before the last batch, in the form of an answer; usually empty."""
+        """Reports of time-driven events, such as expiries, ahead of the last batch; in an answer's form, or empty."""
         notices, self._outcome.notices = self._outcome.notices, ()
         return notices
 
     def take_full_reports(self) -> tuple[bytes, ...]:
-        """Those of the last batch, its notices first, in chunks of at most 1 MiB; empty unless ``is_recorded``."""
+        """The last batch's full reports, notices first, in chunks of at most 1 MiB; empty unless ``is_recorded``."""
         reports, self._outcome.full_reports = self._outcome.full_reports, ()
         return reports
 
     def take_updates(self) -> tuple[bytes, ...]:
-        """What it has changed in the books: records as :data:`~.layout.BOOK_UPDATE`; as above."""
+        """The last batch's :data:`~.layout.BOOK_UPDATE` records, in chunks; empty unless ``is_recorded``."""
         updates, self._outcome.updates = self._outcome.updates, ()
         return updates
 
     def take_sequences(self) -> list[tuple[int, int, int]]:
-        """(instrument, its sequence before the last batch, and now) for those that it has moved; as above."""
+        """(instrument, old sequence, new sequence) for each book that the last batch advanced, if ``is_recorded``."""
         sequences, self._outcome.sequences = self._outcome.sequences, []
         return sequences
 
     def take_phases(self) -> list[tuple[int, int]]:
-        """(instrument, phase) for each phase that it has begun; as above."""
+        """(instrument, new phase) for each phase change in the last batch; empty unless ``is_recorded``."""
         phases, self._outcome.phases = self._outcome.phases, []
         return phases
 
     # --- instruments -------------------------------------------------------------------------
 
     def _list(self, kind: int, body: bytes, index: int) -> Generator[None, None, tuple[int, Reason] | None]:
-        """Execute a batch that defines an instrument; None, and no change, for any other batch."""
+        """Execute a batch that defines an instrument; for any other batch, return None and change nothing."""
         if kind == layout.KIND_INSTRUMENT and is_definition(body):
             return (yield from self._define(body))
         is_contract = kind == layout.KIND_CONTRACT and self._level >= levels.FUTURES
@@ -430,15 +433,15 @@ class MatchingEngine(EngineQueries):
         return number, reason
 
     def _define(self, definition: bytes) -> Generator[None, None, tuple[int, Reason]]:
-        """Add, change or delist an instrument; it returns as :meth:`InstrumentTable.define`."""
-        # Below that level, the byte of the action is reserved, and a definition with another value than 0 is invalid.
+        """Add, change or delist an instrument; the result is as for :meth:`InstrumentTable.define`."""
+        # Below RELISTING the action byte is reserved, and a definition in which it is not 0 is invalid.
         if self._level >= levels.RELISTING:
             action, definition = split_listing(definition)
             if action != Listing.ADD:
                 return (yield from self._relist(definition, action))
         number, reason = self._table.define(definition, self._level, self.is_delisted)
         if number:
-            # Subscribers of a symbol ask for what comes after their last report, so its numbers must not begin again.
+            # Subscribers resume a symbol's feed from their last sequence number, so a relisting must not reset it.
             before = self._table.before(self._table.all()[-1])
             self._books.open_book(0 if before is None else before.number)
         return number, reason
@@ -455,7 +458,7 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.INSTRUMENT_DELISTED
         if listed.number in self.futures.markets:
             return 0, Reason.NOT_FOR_CONTRACTS
-        # An operator cancels them before, so that their owners get reports about it.
+        # The operator must cancel the open orders first, so that their owners get cancel reports.
         if self._books.has_orders(listed.number):
             return 0, Reason.ORDERS_ARE_OPEN
         if action == Listing.DELIST:
@@ -468,7 +471,7 @@ class MatchingEngine(EngineQueries):
         if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
             return 0, Reason.UNITS_DO_NOT_FIT
         units = ratios(listed, wanted)
-        # Orders that are in flight still name the old number: they are rejected, and not taken for others.
+        # Orders in flight carry the old instrument number, so they are rejected rather than read in the new units.
         if not (yield from self._books.replace_instrument(listed.number, units, self._time)):
             return 0, Reason.UNITS_DO_NOT_FIT
         if named is not None:
@@ -485,7 +488,7 @@ class MatchingEngine(EngineQueries):
     def _list_contract(
         self, definition: bytes, terms: ContractTerms, index: int
     ) -> Generator[None, None, tuple[int, Reason]]:
-        """Add a contract, or give a listed one other terms; it returns as :meth:`InstrumentTable.define`."""
+        """Add a contract, or change a listed contract's terms; the result is as for :meth:`InstrumentTable.define`."""
         instrument = parse_definition(definition, len(self._table) + 1)
         asset = self.asset(terms.asset)
         if instrument is None:
@@ -525,7 +528,7 @@ class MatchingEngine(EngineQueries):
             self._house.set_level(level)
             self._level = level
             self._must_change_over = self._has_kernel and level >= levels.KERNEL_LEVEL and not self.is_on_kernel
-            # A new exchange has nothing that would need steps.
+            # An exchange that has never accepted an order is small enough to move into the kernel at once.
             if self._must_change_over and not self._books.totals()[1]:
                 _finish(self._change_over())
         except Exception:
@@ -544,15 +547,16 @@ class MatchingEngine(EngineQueries):
     def state_hash(self) -> bytes:
         """SHA-256 of instruments, open orders in price-time order, and counters.
 
-        It is equal after equal commands.  Without contracts, it does not depend on how they were batched and stamped.
+        Equal commands give an equal hash.  Without contracts, it does not depend on batching or on timestamps.
         """
         return self.begin_state_hash()()
 
     def begin_state_hash(self) -> Callable[[], bytes]:
-        """Copy the state as :meth:`snapshot` does; the result computes its hash, once, and on any thread."""
+        """Copy the state as :meth:`snapshot` does, and return a function that hashes the copy, once, on any thread."""
         self._require_sound()
         state = self._state(self._books.freeze(self._time))
-        # Without any claim or timer in a contract, the hash is the one that it is at lower levels.
+        # Unused features are left out, so that the hash matches the hash at lower levels: gateway sessions until one is
+        # claimed, and the contracts' cancel timers while there are none.
         sessions = self.gateway_sessions.pack() if self.gateway_sessions.last_epoch else b""
         has_timers = bool(self.futures.timer_count)
         futures = futures_snapshot.freeze(self.futures, with_timers=has_timers) if self.futures.markets else []
@@ -584,7 +588,7 @@ class MatchingEngine(EngineQueries):
         return bounded_chunks(chain((header + sessions,), self._state(frozen), frozen.recorded(), futures))
 
     def _state(self, frozen: FrozenBooks) -> Iterator[bytes]:
-        """The part ``state`` of a snapshot."""
+        """The ``state`` section of a snapshot."""
         _, last_order_id, last_trade_id = self._books.totals()
         head = encode_head(last_order_id, last_trade_id, tuple(self.instruments))
         grants = (self.grants.pack(),) if self._level >= levels.GRANTS else ()
@@ -593,7 +597,7 @@ class MatchingEngine(EngineQueries):
         return chain(head, frozen.accounts(), grants, calendars, treasury, frozen.orders())
 
     def clone(self) -> MatchingEngine:
-        """An independent engine in the same state, far sooner than by a snapshot if the kernel has the orders.
+        """An independent engine in the same state; on the kernel, this is much faster than a snapshot and restore.
 
         The engine must have only instruments, rules and orders: no money, contract, calendar, grant or session.
         """
@@ -612,15 +616,18 @@ class MatchingEngine(EngineQueries):
         return self._books.bytes_to_copy() + futures_snapshot.bytes_to_copy(self.futures)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the whole state, feature level included, by a snapshot's; ValueError, and no change, for others."""
+        """Replace the whole state and the feature level from a snapshot; an invalid one raises ValueError.
+
+        After that error, the engine is unchanged.
+        """
         reader = ExchangeSnapshotReader(chunks)
-        # New books, which take the place of the old ones only after the last byte was valid.
+        # Load into new books, which replace the old ones only after the whole snapshot has proved valid.
         books = self._new_books(reader.level)
         grants, self._treasury, futures = _finish(_load(books, reader))
         self._table, self._time, self._level = reader.table, reader.time, reader.level
         self.grants, self.gateway_sessions, self.calendars = grants, reader.gateway_sessions, reader.calendars
         self._adopt(books, futures)
-        # Others may be listed now, so those who follow instruments have to look again.
+        # The snapshot may list different instruments, so watchers have to re-read them.
         self.listings += 1
 
     def check(self) -> None:
@@ -635,17 +642,17 @@ class MatchingEngine(EngineQueries):
     # --- queries about the exchange ----------------------------------------------------------
 
     def totals(self) -> tuple[int, int, int]:
-        """How many orders are open, how many were ever accepted, and how many trades they have made."""
+        """The number of open orders, of orders ever accepted, and of trades."""
         in_books, last_order_id, last_trade_id = self._books.totals()
         return in_books + len(self.futures.conditional_orders), last_order_id, last_trade_id
 
     def reasons(self) -> dict[Reason, int]:
-        """Why commands were rejected, and orders ended without a request, and how often since the last restore."""
+        """Counts of rejections and unsolicited cancels since the last restore, by reason."""
         counts = self._earlier_reasons + Counter(self._books.reasons()) + Counter(self._house.reasons())
         return {Reason(reason): count for reason, count in sorted(counts.items())}
 
     def next_end(self) -> int:
-        """When the next order ends, or something else comes about by time, in nanoseconds, or 0."""
+        """The time of the next expiry, timer or scheduled event, in nanoseconds; 0 if there is none."""
         first = min(self._orders.next_end() or NEVER, self.calendars.due)
         return 0 if first == NEVER else first
 
@@ -653,7 +660,7 @@ class MatchingEngine(EngineQueries):
 class BatchExecution:
     """A batch that is being executed; see :class:`matchengine.replication.contracts.state_machine.Execution`.
 
-    When it has finished, ``reports`` is the answer with all reports, also those that the sender does not get.
+    After the last step, ``reports`` is the unfiltered answer, including the reports that the sender may not see.
     """
 
     __slots__ = ("_on_failure", "_steps", "reports")
@@ -674,7 +681,8 @@ class BatchExecution:
             raise
         if done is None:
             return None
-        # Let the generators end.  Python would close suspended ones by an exception, which costs more than an order.
+        # Run the generators to their end.  Python closes a suspended one with an exception, which costs more than an
+        # order.
         next(self._steps, None)
         self.reports, answer = done
         return answer
@@ -686,14 +694,14 @@ class _Kernel(Protocol):
 
 
 class _LostBooks:
-    """Stands in the place of books in which a change has failed."""
+    """Replaces books that an exception has left half-changed; every use raises RuntimeError."""
 
     def __getattr__(self, name: str) -> NoReturn:
         raise RuntimeError(_NOT_SOUND)
 
 
 def _kind_and_count(batch: bytes) -> tuple[int, int]:
-    """Those of the header; the kind is 0, which no batch has, if header or length are wrong."""
+    """The kind and count in a batch's header; (0, 0), which matches no kind, if the header or length is invalid."""
     if not BATCH_HEADER_BYTES <= len(batch) <= layout.MAX_BATCH_BYTES:
         return 0, 0
     version, kind, reserved, count = layout.BATCH_HEADER.unpack_from(batch)
@@ -701,12 +709,12 @@ def _kind_and_count(batch: bytes) -> tuple[int, int]:
 
 
 def _outcome_of(answer: _Chunks) -> BatchOutcome:
-    """That of a batch that the books have not seen."""
+    """The outcome of a batch that never reached the books: an answer and nothing else."""
     return BatchOutcome(answer, (), (), (), [], [])
 
 
 def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> BatchOutcome:
-    """The outcome ``last``, with all reports of earlier ones at the beginning of its notices."""
+    """Merge outcomes: the reports of the batches ``ahead`` come first in the notices of ``last``."""
     every = (*ahead, last)
     told = [*(each for outcome in ahead for each in (outcome.notices, outcome.answer)), last.notices]
     reports = [chunk for each in told if each for chunk in (each[0][ANSWER_HEADER_BYTES:], *each[1:]) if chunk]
@@ -726,7 +734,7 @@ def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> Bat
 
 
 def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None, tuple[Grants, Treasury, State]]:
-    """Fill new books in pieces, and return the tables that lie in between; ValueError for what cannot be."""
+    """Load a snapshot into new books, in steps, and return the state kept outside them; ValueError if invalid."""
     yield from books.load_accounts(reader)
     grants = reader.grants()
     reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
@@ -762,7 +770,7 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
 
 
 def _finish(work: Generator[None, None, _T]) -> _T:
-    """The result of long work, without a pause."""
+    """Run a generator to its end without pausing, and return its result."""
     try:
         while True:
             next(work)

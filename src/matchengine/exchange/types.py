@@ -1,4 +1,4 @@
-"""The trading vocabulary: FIX's names, with FIX's character codes as the numbers.
+"""The trading vocabulary: enums with FIX's names, and FIX's codes as their values.
 
 Prices are ticks and quantities are lots, both signed 64-bit integers.
 """
@@ -10,21 +10,21 @@ from enum import IntEnum
 MAX_INT64 = 2**63 - 1
 #: A day in nanoseconds.
 A_DAY = 86_400 * 10**9
-#: A scheduled close still uncrosses if the schedule is at most this many seconds behind, as after an election.
+#: A scheduled close still uncrosses the book if it is at most this many seconds late, as it may be after an election.
 MAX_CLOSE_DELAY_S = 900
-#: From level 2 on, an iceberg consists of this many parts at most.  Each is a trade of its own, so without a bound one
-#: order could make more trades than any machine can execute.
+#: Maximum number of slices in an iceberg order, from level 2 on.  Each slice is a separate trade, so without a bound
+#: one order could cause more trades than any machine can execute.
 MAX_PARTS = 100
-#: This many orders at one price share another one at most.  They stay in the book, so without a bound a batch of small
-#: orders could trade with all of them again and again.
+#: Maximum number of resting orders that get a pro-rata allocation from one aggressor at one price.  They stay in the
+#: book, so without a bound a batch of small orders could trade with all of them again and again.
 MAX_SHARES = 1000
-#: Steps of prices of one instrument.
+#: Maximum number of price ranges in an instrument's tick table.
 MAX_RANGES = 32
-#: Amounts of an asset are whole numbers of its smallest unit.  What all accounts have of one stays below this.
+#: Amounts are integers in an asset's smallest unit.  An asset's total over all accounts stays below this limit.
 MAX_AMOUNT_UNITS = 10**38
-#: Fee rates are in millionths.
+#: A rate of 100 %: fee rates are in millionths.
 WHOLE_RATE = 1_000_000
-#: In the place of an account's own fee rate: the instrument's rate applies.
+#: The value of an account's own fee rate when it has none, so that the instrument's rate applies.
 NO_OWN_RATE = -(2**31)
 
 
@@ -45,9 +45,9 @@ class OrdType(IntEnum):
 
 
 class TimeInForce(IntEnum):
-    """TimeInForce (FIX 59): the day, good till cancel, immediate or cancel, fill or kill, good till date.
+    """TimeInForce (FIX 59): day, good till cancel, immediate or cancel, fill or kill, good till date.
 
-    AT_THE_OPENING and AT_THE_CLOSE are for one auction only.
+    An AT_THE_OPENING or AT_THE_CLOSE order takes part in that one auction only.
     """
 
     DAY = 0
@@ -60,14 +60,14 @@ class TimeInForce(IntEnum):
 
 
 class CommandType(IntEnum):
-    """The type of a packed command: FIX's MsgType if there is one."""
+    """The type of a packed command; the value is FIX's MsgType where FIX has such a message."""
 
     NEW = ord("D")
     CANCEL = ord("F")
     REPLACE = ord("G")
     REDUCE = ord("R")
     CANCEL_ALL = ord("q")
-    #: Not a command: the attributes or conditions of the next command.
+    #: Not a command, but a record with the attributes, conditions or futures terms of the next command.
     TERMS = ord("T")
     #: Stands for FIX's SecurityStatus message (35=f): sets a :class:`Rule` of an instrument.
     SET_RULE = ord("f")
@@ -75,22 +75,23 @@ class CommandType(IntEnum):
     SET_LIMIT = ord("l")
 
 
-#: The commands that name an open order.
+#: The commands that refer to an open order.
 AMENDMENTS = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
 
 
 class FuturesCommand(IntEnum):
-    """The types of the packed commands that only the clearing house knows.  Their value is in ``price``."""
+    """The types of the commands that only the clearing house executes.  The value to set is in ``price``."""
 
     SET_LEVERAGE = ord("v")
     #: 1 for isolated margin, and 0 for cross margin.
     SET_MARGIN_TYPE = ord("i")
     #: 1 for hedge mode, and 0 for one-way mode.
     SET_POSITION_MODE = ord("h")
-    #: These two have an amount, see :func:`~.codec.amount_fields`; the first has a :class:`PositionSide` as its side.
+    #: MOVE_MARGIN and TRANSFER carry an amount; see :func:`~.codec.amount_fields`.  The ``side`` of a MOVE_MARGIN is a
+    #: :class:`PositionSide`.
     MOVE_MARGIN = ord("j")
     TRANSFER = ord("w")
-    #: The others are for batches of rules.  A mark of 0 follows the last price.
+    #: The last three are operator commands, sent in batches of rules.  A mark price of 0 means: follow the last price.
     SET_MARK = ord("m")
     SET_FUNDING_RATE = ord("u")
     SET_EXEMPT = ord("x")
@@ -103,7 +104,10 @@ TRADER_FUTURES_COMMANDS = frozenset(FuturesCommand) - OPERATOR_FUTURES_COMMANDS
 
 
 class PositionSide(IntEnum):
-    """The one position of one-way mode, or one of the two of hedge mode, which has the :class:`Side` that opens it."""
+    """BOTH is the net position of one-way mode; LONG and SHORT are the two positions of hedge mode.
+
+    LONG and SHORT have the value of the :class:`Side` that opens them.
+    """
 
     BOTH = 0
     LONG = 1
@@ -114,11 +118,12 @@ class FuturesFlag(IntEnum):
     """Bits of the flags in the futures terms of a command, and in the futures part of a report."""
 
     REDUCE_ONLY = 1
-    #: Of a conditional order: it closes the whole position, follows the mark, or expires when the position is closed.
+    #: The next three are for conditional orders: the order closes the whole position, is triggered by the mark price,
+    #: or expires when the position is closed.
     CLOSE_POSITION = 2
     BY_MARK = 4
     ENDS_WITH_POSITION = 8
-    #: Only in commands: which orders an amendment or a cancellation can name.
+    #: Only in commands: restrict an amendment or a cancel to orders in the book, or to conditional orders.
     ONLY_BOOK = 16
     ONLY_CONDITIONAL = 32
     #: Only in reports: the kind of the order, and the account's settings.
@@ -129,7 +134,7 @@ class FuturesFlag(IntEnum):
 
 
 class FuturesEvent(IntEnum):
-    """What a report of the type MOVEMENT with a futures part tells; it has this in the place of an order's status."""
+    """The event in a MOVEMENT report with a futures part; it is stored in the report's ``ord_status``."""
 
     TRANSFER = 1
     FUNDING = 2
@@ -143,30 +148,31 @@ class FuturesEvent(IntEnum):
 
 
 class OrderFlag(IntEnum):
-    """The bits of a command's flags.  The three bits from ``SELF_TRADE`` on hold a :class:`SelfTrade` value."""
+    """The bits of a command's flags.  The three bits starting at ``SELF_TRADE`` hold a :class:`SelfTrade` value."""
 
-    #: The quantity of a REPLACE is what remains open.
+    #: The quantity of a REPLACE is the new open quantity (LeavesQty), not the order's total quantity.
     QUANTITY_IS_LEAVES = 1
-    #: A REPLACE gives up the order's place in the queue.
+    #: A REPLACE gives up the order's time priority.
     LOSE_PLACE = 2
     SELF_TRADE = 4
-    #: The order must not trade at once (ExecInst 6, "participate don't initiate").
+    #: The order must not take liquidity (ExecInst 6, "participate don't initiate").
     POST_ONLY = 32
-    #: A REPLACE leaves the price, or the open quantity, as it is.
+    #: A REPLACE keeps the order's price, or its open quantity.
     KEEP_PRICE = 64
     KEEP_QUANTITY = 128
 
 
 class ReplaceFlag(IntEnum):
-    """What a REPLACE may have in the place of an order type, from level 8 on.
+    """Flags that a REPLACE may carry in its order type field, from level 8 on.
 
-    All have the bit 8, which no order type has, because older senders may repeat the order's type there.
+    Older senders may repeat the order's type in that field, so every flag includes the value 8, a bit that no order
+    type has.
     """
 
-    #: The order has exactly the self-trade prevention and post-only of the command afterwards, also if it keeps its
-    #: price or waits for its stop price.  This turns both off for good.
+    #: The command's self-trade prevention and post-only settings replace the order's, even if the order keeps its price
+    #: or is an untriggered stop.  A command with neither setting turns both off.
     SET_CHOICES = 8
-    #: The same, but the command takes that choice from the order.  The two can be combined.
+    #: Like SET_CHOICES, but the named setting is copied from the order.  The two flags can be combined.
     KEEP_SELF_TRADE = 9
     KEEP_POST_ONLY = 10
 
@@ -174,32 +180,33 @@ class ReplaceFlag(IntEnum):
 class AttributeFlag(IntEnum):
     """Bits of the flags in the attributes of an order, from level 7 on."""
 
-    #: The stop order triggers like a stop order on the opposite side.
+    #: A take-profit order: it triggers in the same direction as a stop order on the opposite side.
     TAKE_PROFIT = 1
-    #: The field for the minimum quantity holds the price at which a trailing stop starts to trail.
+    #: The minimum quantity field holds the activation price, at which a trailing stop starts to trail.
     ACTIVATION = 2
-    #: The quantity of a market order, or of an IOC limit order, is a budget, in ticks times lots.
+    #: The quantity of a market order or an IOC limit order is a notional to trade, in ticks times lots.
     BY_AMOUNT = 4
-    #: With ACTIVATION, from level 9 on: that price is reached like a stop price, and not like a take-profit price.
+    #: With ACTIVATION, from level 9 on: the activation price triggers like a stop price, not like a take-profit price.
     AFTER_LOSS = 8
 
 
 class ConditionFlag(IntEnum):
     """Bits of the flags in the conditions of a command, from level 8 on."""
 
-    #: The order to cancel or amend must have no fill, or must have one.
+    #: The order to cancel or amend must be unfilled, or must be partially filled.
     ONLY_NEW = 1
     ONLY_PARTIALLY_FILLED = 2
     #: A REPLACE must lower the quantity.
     ONLY_LOWER = 4
-    #: The last trade must not have reached the stop price or the activation price of the command.
+    #: Reject the command if the last trade has already reached its stop price or activation price.
     REJECT_IF_REACHED = 8
-    #: The command requires the order of the last unlinked command, and its rejection cancels that order.
+    #: The command depends on the order that the last unlinked command entered.  It is attempted only if that order is
+    #: open, and if the command is rejected, that order is cancelled.
     LINKED = 16
     #: A NEW cancels another order first.  If the cancel fails, the NEW is entered only with ALLOW_CANCEL_FAILURE.
     CANCEL_FIRST = 32
     ALLOW_CANCEL_FAILURE = 64
-    #: The other order is cancelled even if the account's rate does not allow the new one.
+    #: With CANCEL_FIRST: cancel the other order even if the account's rate limit rejects the new order.
     CANCEL_IF_TOO_FAST = 128
 
 
@@ -215,8 +222,9 @@ class Trail(IntEnum):
 class Peg(IntEnum):
     """PegPriceType (FIX 1094): the reference price of a pegged limit order.
 
-    PRIMARY is the best price on the order's own side, MARKET the best price on the other side, and MIDPOINT the middle.
-    The order is priced once, on entry.  From level 3 on, a FLOATING peg (PegMoveType 0, FIX 835) follows the reference.
+    PRIMARY is the best price on the order's own side, MARKET the best price on the opposite side, and MIDPOINT lies
+    halfway between them.  The order is priced once, on entry.  From level 3 on, a FLOATING peg (PegMoveType 0, FIX 835)
+    follows its reference price.
     """
 
     NONE = 0
@@ -228,15 +236,15 @@ class Peg(IntEnum):
     FLOATING_PRIMARY = 13
 
 
-#: What the three last ones have more than the others.
+#: Added to a peg's code to make the peg floating.
 FLOATING = 8
-#: In ticks, of an order whose price follows.  The orders with one offset are a queue, and all queues are looked through
-#: for a counterpart.
+#: Maximum offset of a floating peg, in ticks.  Each offset has its own queue, and matching searches all of these
+#: queues, so their number must be bounded.
 MAX_FLOATING_OFFSET = 100
 
 
 class SelfTrade(IntEnum):
-    """What happens if an order would trade with an order of the same account.  The taker's choice applies."""
+    """Self-trade prevention: what happens if two orders of one owner would match.  The taker's setting applies."""
 
     ALLOWED = 0
     CANCEL_NEWEST = 1
@@ -247,7 +255,7 @@ class SelfTrade(IntEnum):
 
 
 class Phase(IntEnum):
-    """TradingSessionSubID (FIX 625), with 0 in the place of 3: every instrument begins with continuous trading.
+    """TradingSessionSubID (FIX 625), except that continuous trading is 0, not 3, because it is the default phase.
 
     :data:`matchengine.exchange.phases.PHASES` says what each phase accepts.
     """
@@ -259,81 +267,86 @@ class Phase(IntEnum):
     CLOSED = 5
     HALTED = 7
     VOLATILITY_AUCTION = 9
-    #: No command begins it: the instrument is listed no longer.  From level 3 on.
+    #: The instrument has been delisted; SET_RULE cannot set this phase.  From level 3 on.
     DELISTED = 10
 
 
 class Rule(IntEnum):
-    """A rule of an instrument; its value is 0 unless it was set.
+    """A trading rule of an instrument.  A rule that was never set has the value 0.
 
-    Prices are in ticks, quantities in lots, amounts in ticks times lots, times in nanoseconds.
+    Prices are in ticks, quantities in lots, notionals ("amounts") in ticks times lots, and times in nanoseconds.
     """
 
-    #: A :class:`Phase`.
+    #: The current :class:`Phase`.
     PHASE = 1
     #: Limit prices must lie between these two (LowLimitPrice and HighLimitPrice, FIX 1148 and 1149).
     LOW_PRICE = 2
     HIGH_PRICE = 3
     MIN_QUANTITY = 4
     MAX_QUANTITY = 5
-    #: Price times quantity of an order.  Below level 6, only of one with a limit price.
+    #: Bounds on an order's notional.  Below level 6, they apply only to orders with a limit price.
     MIN_AMOUNT = 6
     MAX_AMOUNT = 7
     #: How far beyond the best price a market order may trade.
     COLLAR = 8
-    #: How far from the last price an order may trade before a volatility auction begins, and how long that lasts.
+    #: The dynamic price band: how far from the last price an order may trade before a volatility auction begins.
+    #: AUCTION_TIME is the duration of that auction.
     BAND = 9
     AUCTION_TIME = 10
-    #: When the present volatility auction ends, and when the phase changes next by itself.  No command sets these.
+    #: When the current volatility auction ends, and when the next automatic phase change is due.  Read-only.
     AUCTION_END = 11
     DUE = 12
-    #: 1: every fill is booked in the positions of both accounts.
+    #: If 1, the exchange tracks positions: every fill is booked to the positions of both accounts.
     POSITIONS = 13
-    #: What booked trades and those of instruments with assets cost, in millionths of the amount.  In an auction, both
-    #: sides are makers.  Where fees are paid in the quote asset, a maker fee below 0 is a rebate.
+    #: Fee rates, in millionths of the notional.  They apply if the instrument has assets or tracks positions.  In an
+    #: auction, both sides are makers.  If fees are paid in the quote asset, a negative maker fee is a rebate.
     MAKER_FEE = 14
     TAKER_FEE = 15
-    #: When phases begin, every day: nanoseconds since midnight, UTC, where a whole day stands for midnight itself.
+    #: The daily schedule: when each phase begins, in nanoseconds since midnight UTC.  Midnight itself is written as
+    #: A_DAY, because 0 means that the phase is not scheduled.
     CONTINUOUS_AT = 16
     PRE_OPEN_AT = 17
     OPENING_AUCTION_AT = 18
     CLOSING_AUCTION_AT = 20
     CLOSED_AT = 21
-    #: 1: the orders at one price share a smaller one in proportion to their quantities; the rest is for the oldest.
+    #: If 1, an aggressor that cannot clear a price level is allocated pro rata among the orders resting there.  The
+    #: remainder is allocated by time priority.
     PRO_RATA = 22
-    #: Shares below this are left to the rest.
+    #: The minimum pro-rata allocation.  Smaller allocations are dropped, and their quantity joins the remainder.
     MIN_SHARE = 23
-    #: Prices, counted in ticks, have at most this many digits before their zeros: a step grows with the price.
+    #: Maximum number of significant digits in a price, counted in ticks, so the tick size grows with the price.
     PRICE_DIGITS = 24
-    #: 1: a POST_ONLY order that would trade at once gets the next price at which it does not.
+    #: If 1, a POST_ONLY order that would take liquidity is repriced to the nearest price at which it can rest.
     REPRICE_POST_ONLY = 25
-    #: A seed, which is never shown: icebergs that have traded then show parts of different sizes.
+    #: A secret seed that randomizes the size of an iceberg's displayed slice when the slice is refreshed.
     REFRESH_SEED = 26
-    #: 1: before a smaller order is shared, it trades with the one that has made the best price.  From level 3 on.
+    #: If 1, the top order, which set the best price, is filled before the pro-rata allocation.  From level 3 on.
     TOP_ORDER = 27
-    #: The ids of those orders.  No command sets these.
+    #: The order ids of the top bid and the top ask.  Read-only.
     TOP_BID = 28
     TOP_ASK = 29
-    #: The step of prices from the one on that the command has as its quantity; 0 from 0 on removes all steps.  Each
-    #: begins above the last one, and counts instead of PRICE_DIGITS.  From level 3 on.
+    #: Adds a range to the tick table: the value is the tick size for prices from the command's ``quantity`` upwards.
+    #: Ranges are added in ascending order, and a value and quantity of 0 clear the table.  A tick table overrides
+    #: PRICE_DIGITS.  From level 3 on.
     PRICE_STEP = 30
-    #: 1: the answer to a command has no reports about orders of other accounts.  From level 3 on.
+    #: If 1, the answer to a command omits the reports about other accounts' orders.  From level 3 on.
     ANONYMOUS = 31
-    #: 1: no order begins a volatility auction; what it would trade beyond the band is cancelled.  From level 4 on.
+    #: If 1, an order that would trade beyond the band has its remainder cancelled, and starts no volatility auction.
+    #: From level 4 on.
     CANCEL_BEYOND_BAND = 32
-    #: A second band, around a price that only commands and auctions set.  From level 6 on.
+    #: The static price band, around a reference price that only commands and auctions set.  From level 6 on.
     STATIC_BAND = 33
     REFERENCE_PRICE = 34
-    #: When the trading day ends.  No command sets it.  This and the next two are from level 7 on.
+    #: When the trading day ends.  Read-only.  DAY_END, CALENDAR and END_DAY exist from level 7 on.
     DAY_END = 35
-    #: 1: only END_DAY and the phase CLOSED end the day.
+    #: If 1, the instrument follows a calendar: only END_DAY and the phase CLOSED end its trading day.
     CALENDAR = 36
-    #: An action, with the value 1: the trading day ends.  It is never stored.
+    #: An action rather than a stored rule: setting it to 1 ends the trading day.
     END_DAY = 37
 
 
 class Unit(IntEnum):
-    """In which units of its instrument a number is counted."""
+    """The unit of a number that depends on an instrument's tick size or lot size."""
 
     NONE = 0
     TICKS = 1
@@ -343,36 +356,37 @@ class Unit(IntEnum):
 
 
 class Listing(IntEnum):
-    """What the definition of an instrument does; from level 3 on, it can do more than to add one."""
+    """What an instrument definition does.  CHANGE and DELIST exist from level 3 on."""
 
     ADD = 0
-    #: The instrument gets other steps of price and quantity, and another number.
+    #: Change the tick size or lot size.  The instrument gets a new number.
     CHANGE = 1
     DELIST = 2
 
 
 class Limit(IntEnum):
-    """A limit of an account; its value is 0 unless it was set.
+    """A risk limit or setting of an account.  A limit that was never set has the value 0.
 
-    Those from MAX_ORDER_QUANTITY on hold for one instrument, the others for all.
+    The limits from MAX_ORDER_QUANTITY on are set per instrument; the others apply across all instruments.
     """
 
-    #: 1: the account can only cancel and reduce.  Its orders are cancelled when this is set.
+    #: If 1, the account can only cancel and reduce.  Setting this cancels its open orders.
     BLOCKED = 1
-    #: Accounts of one group are one owner for self-trade prevention.
+    #: Accounts in the same group count as one owner for self-trade prevention.
     GROUP = 2
-    #: Open orders.
+    #: Maximum number of open orders.
     MAX_ORDERS = 3
-    #: New orders and changes within one second of the exchange's time.
+    #: Rate limit: the maximum number of new orders and amendments in each second of exchange time.
     MAX_RATE = 4
-    #: Open orders now, the present second, and what came within it.  No command sets these.
+    #: Read-only counters for MAX_ORDERS and MAX_RATE: the number of open orders, the second that is being counted, and
+    #: the number of new orders and amendments in that second.
     ORDERS = 5
     SECOND = 6
     RATE = 7
-    #: Of one order, in lots; and its price times quantity.
+    #: Maximum quantity of one order, in lots, and maximum notional of one order.
     MAX_ORDER_QUANTITY = 8
     MAX_ORDER_AMOUNT = 9
-    #: What the account may have bought more than sold, or the other way round, in lots.
+    #: Maximum net position, long or short, in lots.
     MAX_POSITION = 10
     #: The account's own fee rates, which replace the instrument's; NO_OWN_RATE unless set.  From level 13 on.
     MAKER_FEE = 11
@@ -393,7 +407,7 @@ class ExecType(IntEnum):
     #: A trade was busted.
     TRADE_CANCEL = ord("H")
     TRIGGERED = ord("L")
-    #: Not in FIX: a balance changed, but not through one of the account's orders, or a :class:`FuturesEvent`.
+    #: Not in FIX: reports a balance change that none of the account's orders caused, or a :class:`FuturesEvent`.
     MOVEMENT = ord("M")
     #: Stands for FIX's OrderMassCancelReport message (35=r).
     ALL_CANCELED = ord("r")
@@ -419,25 +433,26 @@ class MovementKind(IntEnum):
     WITHDRAWAL_POSTED = 4
     WITHDRAWAL_VOIDED = 5
     FEE = 6
-    #: No report names it, nor TRADE: a fill and the report of its bust have a settlement instead.
+    #: BUST and TRADE appear only in the rows of :mod:`.movements`.  The reports of fills and busts carry a settlement
+    #: part instead of a movement part.
     BUST = 7
-    #: Another account pays what a party of a busted trade cannot give back.
+    #: A covering account pays what a party to a busted trade cannot give back.
     COVER = 8
     TRADE = 9
-    #: Between the spot balance and the futures wallet of one account.
+    #: A transfer between an account's spot balance and its futures wallet.
     FUTURES_TRANSFER = 10
 
 
 class UpdateAction(IntEnum):
-    """What happens to an order in the book: ITCH's types for add, delete, execute, cancel in part, and trade."""
+    """The type of an order book update, with ITCH's letters for add, delete, execute, partial cancel and trade."""
 
     ADDED = ord("A")
     DELETED = ord("D")
     TRADED = ord("E")
     REDUCED = ord("X")
-    #: A trade in an auction.  The updates of its two orders come beside it, because its price is not theirs.
+    #: An auction trade.  Its price may differ from the orders' prices, so separate updates reduce the two orders.
     CROSSED = ord("P")
-    #: A trade with an order that is not in the book, because its price follows that.
+    #: A trade against a floating peg, which the book does not display.
     UNSEEN = ord("U")
 
 
@@ -701,9 +716,10 @@ class Reason(IntEnum):
     POSITION_CLOSED = 116
 
 
-#: A rejection with one of these reasons tells what was needed and what was available.
+#: A rejection with one of these reasons reports the amount needed and the amount available.
 SHORTFALL_REASONS = frozenset({Reason.INSUFFICIENT_FUNDS, Reason.INSUFFICIENT_MARGIN, Reason.NOT_TRANSFERABLE})
-#: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.
+#: The reasons that a gateway may put in a command's ``invalid`` field.  All replicas must agree on this set, so reasons
+#: from later levels are not added.
 GATEWAY_REASONS = frozenset(
     map(Reason, (*range(8), *range(10, 17), *range(20, 26), *range(30, 33), 40, 41, 42, 50, 51, 52))
 )
