@@ -1,15 +1,17 @@
 """Applies committed entries to the state machine, takes and restores its snapshots, and wakes the reads that wait.
 
-A machine's ``snapshot`` and ``restore``, and examinations of it, may take seconds.  They run on the worker, and newly
-committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk, nor for the jobs
-of the machine's keeper, unless that is overfull.  Reads wait for ``snapshot`` and ``restore`` as well.
+Committed entries must be applied in order, but slow work on the state machine must not block the node's thread, which
+also sends the heartbeats.  A machine's ``snapshot`` and ``restore``, and long queries (:meth:`Applier.examine`), may
+take seconds.  So they run on the worker while newly committed entries queue up.  Reads also wait for ``snapshot`` and
+``restore``.  Entries do not wait while a captured snapshot is written to disk.  Nor do they wait for the keeper, which
+writes the machine's own files, unless its backlog is full.
 
-An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
-waits for the end of the command, except a restore, which abandons it.  The timer ends a step of slow commands, also
-between two entries, and puts off the next one.
+An interruptible machine executes a large command in steps, and the node's thread is free between the steps.  All other
+work on the machine waits for the end of the command, except a restore, which abandons the command.  When commands are
+slow, the step timer ends the step early, even between two entries, and delays the next step.
 
-A state that no snapshot can hold is still right, and the log can make it again.  So UnstorableStateError stops nothing:
-the log is kept, and the next snapshot that is due is tried as usual.
+A state that cannot be stored in a snapshot is still correct, and replaying the log rebuilds it.  So
+UnstorableStateError does not stop the node: the log is kept, and the next snapshot is attempted as usual.
 """
 
 from __future__ import annotations
@@ -43,23 +45,24 @@ OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
 T = TypeVar("T")
 
 _NOT_COMMANDS: Final = b""
-#: Entries are executed together until their answers have this many bytes, which takes milliseconds: each of them may
-#: do as much as fits into one step.
+#: A batch of entries ends once its answers total this many bytes, which takes milliseconds.  Without a bound on the
+#: batch, every entry in it could do a full step's work.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
-#: A byte of an expanded command counts as this many of them, because the core's bound on a batch sees only its block.
-#: That makes 14 full batches of orders.  With 5, bundles and appends are so small that the throughput falls by a tenth.
+#: Each byte of a decompressed command counts as this many answer bytes, because the core's limit on a batch sees only
+#: the compressed size.  The weight allows 14 full batches of orders.  With 5, bundles and appends become so small that
+#: throughput falls by a tenth.
 _EXPANDED_WEIGHT: Final = 4
 
 
 class _Begun(NamedTuple):
-    """Entries, the first of which is being executed in steps."""
+    """A partly executed command: ``execution`` belongs to the first of ``entries``, and the others wait for it."""
 
     execution: Execution
     entries: tuple[Entry, ...]
 
 
 class _Query(NamedTuple):
-    """An examination; ``behind`` is the last entry that was waiting before it."""
+    """A query for the worker.  It runs once the entry at index ``behind``, queued before it, has been applied."""
 
     query: Callable[[], Any]
     done: Settle[Any]
@@ -67,15 +70,17 @@ class _Query(NamedTuple):
 
 
 class Applier:
-    """Keeps one state machine.
+    """Drives one state machine.
 
-    ``on_applied(entries, results, index)`` is called after each batch, and without entries after each restore.
+    ``on_applied(entries, results, index)`` is called after each batch, and with no entries after each restore.
     ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
-    With ``on_due``, snapshots are not taken by the policy: ``on_due()`` is called once for each that is due.
-    ``on_captured()`` is called when a snapshot's state is frozen or unstorable, and entries are applied again.
-    ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
-    ``may_snapshot`` can put off a snapshot that is due; see :class:`contracts.backend.Listener`.
-    Without a ``timer``, steps are bounded by their work alone.
+
+    If ``on_due`` is given, the owner starts the snapshots: ``on_due()`` is called once whenever the policy calls for
+    one.  ``on_captured()`` is called when the state has been copied for a snapshot, or found unstorable, so that
+    applying can resume.  ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
+    ``may_snapshot`` can postpone a snapshot that is due; see :class:`contracts.backend.Listener`.
+
+    Without a ``timer``, steps are limited only by their amount of work, not by time.
     """
 
     def __init__(
@@ -120,9 +125,10 @@ class Applier:
         self._more_asked = False
         self._queries: deque[_Query] = deque()
         self._reads = WaitingReads()
-        #: Apart from the reads, whose entries are known to be committed; see :attr:`awaited`.
+        #: Callers of :meth:`wait_beyond`.  Unlike reads, they may wait for an index that is not committed yet, so they
+        #: must not count in :attr:`awaited`.
         self._waiting_for_more = WaitingReads()
-        #: Whether the worker is getting the memory for the next snapshot, and whether it has done so.
+        #: Whether the worker is pre-faulting memory for the next snapshot, and whether it has finished.
         self._warming = False
         self._is_warm = False
         self._capturing = False
@@ -135,7 +141,7 @@ class Applier:
         self._examiners: dict[int, Settle[Any]] = {}
         self._examinations = count(1)
         self.restoring = False
-        #: The snapshot that is being restored, or was last.
+        #: The snapshot of the current or most recent restore.
         self._restored: SnapshotMeta | None = None
         self.applied: Index = 0
         self._applied_term: Term = 0
@@ -200,8 +206,8 @@ class Applier:
 
     @property
     def is_readable(self) -> bool:
-        """Whether the state is that of :attr:`applied`, and neither ``snapshot`` nor ``restore`` is running."""
-        # A stop may leave half a command.
+        """Whether the state matches the index :attr:`applied`, with no ``snapshot`` or ``restore`` running."""
+        # Stopping may leave a command half executed.
         return self._begun is None and not (self.restoring or self._capturing or self._stopped)
 
     def _ask_for_more(self) -> None:
@@ -230,9 +236,9 @@ class Applier:
         self._passed(entries, _with_gaps(entries, commands, results))
 
     def _execute(self, entries: tuple[Entry, ...], execution: Execution | None = None) -> None:
-        """Execute entries until one needs another step, or all together have done much.
+        """Execute entries until one of them needs another step, or the batch has used up its bytes or its time.
 
-        ``execution`` is that of the first, if it has begun.  Only that one is finished then.
+        ``execution`` is given if the first entry is partly executed.  In that case no further command is started.
         """
         assert self._interruptible is not None
         begin, results, is_paused = self._interruptible.begin, list[Answer](), False
@@ -272,7 +278,7 @@ class Applier:
         return entries[:count]
 
     def _pause_before(self, rest: tuple[Entry, ...]) -> None:
-        """Release the waiting reads before the next command, which may be a long one again."""
+        """Yield before the next command, which may be long too, so that waiting reads are served first."""
         self._pausing = True
         if rest:
             self._queue.appendleft(rest)
@@ -287,10 +293,10 @@ class Applier:
         self._snapshot_if_due()
 
     def _keep(self, tell: Callable[[Index], Job | None]) -> bool:
-        """Tell the keeper the applied index, and have its job done; False if that has stopped the node."""
+        """Report the applied index to the keeper and queue its job, if any; False if an error stopped the node."""
         try:
             job = tell(self.applied)
-        except Exception as error:  # noqa: BLE001 - its files would lack entries without saying so
+        except Exception as error:  # noqa: BLE001 - the keeper's files would silently miss entries
             self._on_error(error)
             return False
         self._write(job)
@@ -328,20 +334,21 @@ class Applier:
         """Whether no entry may be applied: the worker uses the machine, or the keeper's jobs have to catch up."""
         if self.restoring or self._capturing or self._examiners:
             return True
-        # The jobs wait behind a snapshot, which may take seconds.  None begins while the keeper is overfull.
+        # Keeper jobs queue behind a snapshot's write, which may take seconds, so there is no backpressure during that
+        # write.  The backlog stays bounded, because no snapshot begins while the keeper is overfull.
         return self._keeper.is_overfull and not self._persisting
 
     # --- reading ---------------------------------------------------------------------------
 
     def wait_applied(self, index: Index, done: Done) -> None:
-        """Done with the applied index when it has reached ``index`` and the machine is readable."""
+        """Call ``done`` with the applied index once it has reached ``index`` and the machine is readable."""
         if self.applied >= index and self.is_readable:
             done(Outcome(self.applied))
         else:
             self._reads.add(index, done)
 
     def wait_beyond(self, index: Index, done: Done) -> None:
-        """Done with the applied index when it is above ``index``."""
+        """Call ``done`` with the applied index once it exceeds ``index``."""
         if self.applied > index:
             done(Outcome(self.applied))
         else:
@@ -353,11 +360,11 @@ class Applier:
         return self._reads.furthest
 
     def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
-        """Run ``query()`` on the worker; done with the applied index and the result.  Entries wait meanwhile."""
+        """Run ``query()`` on the worker while applying pauses; ``done`` gets the applied index and the result."""
         if self.restoring:
             done(Failure(_being_replaced()))
         elif self._queue:
-            # Behind all entries that wait already, or each batch of them would wait for readers who take turns.
+            # Run after all queued entries.  Otherwise a steady stream of queries would delay every single batch.
             self._queries.append(_Query(query, done, self._queue[-1][-1].index))
         elif self._begun is not None:
             self._queries.append(_Query(query, done))
@@ -380,11 +387,11 @@ class Applier:
     @property
     def has_new_entries(self) -> bool:
         """Whether anything was applied since the last snapshot."""
-        # An attempt that failed has started the count again.
+        # A failed snapshot has reset the counter, although no snapshot covers those entries.
         return self._entries_since_snapshot > 0 or bool(self.snapshot_fault)
 
     def take_snapshot(self, done: Done) -> None:
-        """Take a snapshot as soon as possible; during a restore, done with the index of the restored one."""
+        """Take a snapshot as soon as possible; during a restore, ``done`` gets the restored snapshot's index."""
         if self.restoring:
             self._asked.append(done)
         elif not self.has_new_entries:
@@ -410,13 +417,14 @@ class Applier:
         part = 1 - self._head_start
         if entries < self._policy.entries * part and size_bytes < self._due_bytes * part:
             return False
-        # The owner may look at the state, which is wasted while no snapshot can begin.
+        # ``may_snapshot`` may inspect the state, so call it only when a snapshot could actually begin.
         return self.is_readable and not self._persisting and self._may_snapshot(entries, size_bytes)
 
     def _begin_snapshot(self) -> None:
         if not self.is_readable or self._warming or self._capturing or self._persisting or self._keeper.is_overfull:
             return
-        # With ``on_due``, the owner has chosen the index of the snapshot, so no entry may be applied before it.
+        # Entries are still applied during the warm-up.  So skip it with ``on_due``, where the owner has already chosen
+        # the snapshot's index.
         size = 0 if self._is_warm or self._on_due is not None else bytes_to_copy(self._machine)
         if size >= PIECE_BYTES:
             self._warm(size)
@@ -424,7 +432,7 @@ class Applier:
             self._capture()
 
     def _warm(self, size: int) -> None:
-        """Let the worker get the memory for a large snapshot while entries are still applied."""
+        """Pre-fault the memory for a large snapshot on the worker, while entries are still applied."""
         self._warming = True
 
         def warmed(_: Failure | None) -> None:
@@ -450,7 +458,7 @@ class Applier:
                 return
             self._on_captured()
             if not isinstance(frozen, Failure):
-                # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
+                # Not ``worker.run``: a query would wait there for the disk, and entries would wait for the query.
                 self._worker.write(frozen, self._end_snapshot)
             if self.is_readable:  # unless a restore has begun meanwhile
                 self._reads.release(self.applied)
@@ -504,7 +512,7 @@ class Applier:
             if not isinstance(ended, Failure):
                 self._write(ended)
             if self._restored is not meta:
-                return  # a newer snapshot has come meanwhile, and is restored now
+                return  # a newer snapshot has arrived meanwhile, and its restore supersedes this one
             if isinstance(ended, Failure):
                 self._on_error(ended.error)
                 return
@@ -529,7 +537,7 @@ class Applier:
         self._note_fault("")
 
     def _answer_asked(self, meta: SnapshotMeta) -> None:
-        """The restored snapshot is durable and newer than these requests."""
+        """Answer pending snapshot requests with the restored snapshot, which is durable and newer than they are."""
         asked, self._asked = self._asked, []
         for done in asked:
             done(Outcome(meta.index))
@@ -554,7 +562,10 @@ def _being_replaced() -> BusyError:
 def freeze(
     machine: StateMachine, snapshots: SnapshotStore, meta: SnapshotMeta, committed: Index
 ) -> Callable[[], SnapshotMeta]:
-    """Copy the state; returns what writes the keeper's files and then the snapshot, while entries are applied."""
+    """Capture the state, and return a function that writes the keeper's files and then the snapshot.
+
+    Entries may be applied while that function runs.
+    """
     chunks: Iterator[bytes] | None = machine.snapshot()
     if chunks is None:  # from a machine without type checks
         raise TypeError("snapshot: the state machine returned None")
@@ -583,10 +594,10 @@ def write_snapshot(snapshots: SnapshotStore, meta: SnapshotMeta, chunks: Iterato
 
 
 class WaitingReads:
-    """Waiting reads, sorted by their indexes, and then by their arrival."""
+    """Reads that wait for an index to be applied, ordered by index and then by arrival."""
 
     def __init__(self) -> None:
-        # A heap: each batch that is applied looks at the next read only, also if thousands wait for a later one.
+        # A heap, so that each applied batch checks only the earliest read, even if thousands wait for later indexes.
         self._waiting: list[tuple[Index, int, Done]] = []
         self._numbers = count()
         self._furthest: Index = 0
@@ -617,18 +628,18 @@ class WaitingReads:
 
 
 # --- warm memory ---------------------------------------------------------------------------
-# The page faults of new memory take several times as long as a copy into it.  A node's allocator keeps what is freed,
-# for the thread that has used it (see ``keep_freed_memory``).
+# Page faults on fresh memory take several times as long as copying into it.  A node's allocator keeps freed memory for
+# the thread that used it (see ``keep_freed_memory``), so the worker can take the faults before a snapshot's pause.
 
-#: Less memory than this is not worth it: its page faults take a few milliseconds.
+#: Smaller snapshots are not worth a warm-up: their page faults take only a few milliseconds.
 PIECE_BYTES: Final = 4 * 1024 * 1024
-#: The allocator keeps less than 64 MiB.
+#: The allocator keeps less than 64 MiB of freed memory, so further pieces would be wasted.
 _MAX_PIECES: Final = 15
 
 
 def warm_memory(size: int) -> None:
     """Write to about ``size`` bytes of new memory, and free them."""
     parts = [bytes(PIECE_BYTES // 16)] * 16
-    # ``join`` lets other threads run while it writes so much.
+    # ``join`` releases the GIL for a copy of this size.
     pieces = [b"".join(parts) for _ in range(min(size // PIECE_BYTES + 1, _MAX_PIECES))]
     pieces.clear()

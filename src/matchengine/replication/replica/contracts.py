@@ -29,11 +29,11 @@ class Worker(Protocol):
     """Runs long jobs outside the node's thread."""
 
     def run(self, work: Callable[[], T], done: Settle[T]) -> None:
-        """Run ``work()``, one after the other; then ``done(result)``, or ``done(Failure(error))`` if it raised."""
+        """Run ``work()`` after all earlier jobs; then ``done(result)``, or ``done(Failure(error))`` if it raised."""
         ...
 
     def write(self, work: Callable[[], T], done: Settle[T]) -> None:
-        """As :meth:`run`, but beside what that runs: for jobs that wait for a disk and do not use the machine."""
+        """Like :meth:`run`, but in a separate queue, for jobs that wait for the disk and do not use the machine."""
         ...
 
 
@@ -62,12 +62,12 @@ class InboundCall(Protocol):
 
     @property
     def sender(self) -> ServerId:
-        """The id in the request; may be empty."""
+        """The sender's id, as given in the request; may be empty."""
         ...
 
     @property
     def sender_address(self) -> str:
-        """The address in the request; may be empty."""
+        """The sender's address, as given in the request; may be empty."""
         ...
 
     def answer(self, response: Response) -> None:

@@ -35,8 +35,8 @@ def recover(
 ) -> SnapshotMeta:
     """Write the snapshot that makes ``configuration`` the committed one, after all entries of ``restored``.
 
-    The caller drops the log.  Safe to repeat after a crash between the two.  ``machine`` must be new; afterwards it has
-    the state of the snapshot.  Raises ValueError if there is nothing to recover.
+    The caller then drops the log; after a crash before that, the call is safe to repeat.  ``machine`` must be new, and
+    ends up with the snapshot's state.  Raises ValueError if there is nothing to recover.
     """
     index, term = last_position(restored)
     if index == 0:

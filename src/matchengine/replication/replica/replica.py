@@ -1,8 +1,10 @@
 """One server of the cluster: the Raft core, a state machine, and the loop between them.
 
-Rules of this file: it does what ``Ready`` asks for (persist, send, apply) and calls back those who proposed.  It uses
-no asyncio, file, socket or clock, so that the simulator runs the same code.  Everything runs on one thread.  ``wake``
-tells the owner that :meth:`Replica.pump` has work.
+The Raft core only decides what has to happen.  The replica carries out each ``Ready`` (persist, send, apply), and
+reports the outcome of each proposal to its caller.
+
+Rules of this file.  It uses no asyncio, file, socket or clock directly, so that the simulator runs the same code.
+Everything runs on one thread.  ``wake`` tells the owner that :meth:`Replica.pump` has work.
 """
 
 from __future__ import annotations
@@ -60,7 +62,7 @@ _ROUNDS_PER_PUMP = range(8)
 
 
 class _Waiting(msgspec.Struct, frozen=True):
-    """A proposal that is an entry of the log now."""
+    """A proposal that has been appended to the log in ``term``, and waits to be applied."""
 
     term: Term
     done: Done
@@ -154,7 +156,7 @@ class Replica:
         if self._stopped is None:
             try:
                 self._raft.tick()
-            except Exception as error:  # noqa: BLE001 - as there
+            except Exception as error:  # noqa: BLE001 - see step()
                 self.stop(error)
             else:
                 self._wake()
@@ -171,13 +173,13 @@ class Replica:
     def step(self, event: Event) -> None:
         """Pass an event to the core.
 
-        An error, such as a lack of memory, stops the node.  The event may have taken effect in part, and the node would
-        go on to lead, and never acknowledge a command again.
+        Any error, such as running out of memory, stops the node.  The event may have been handled only in part, and the
+        node could otherwise remain leader without ever acknowledging another command.
         """
         if self._stopped is None:
             try:
                 self._raft.step(event)
-            except Exception as error:  # noqa: BLE001 - as above
+            except Exception as error:  # noqa: BLE001 - see the docstring
                 self.stop(error)
             else:
                 self._wake()
@@ -193,7 +195,7 @@ class Replica:
             ready = self._raft.ready()
             self._raft.advance()
             self._perform(ready)
-            # Also before entries that have waited for a response: the owner sends it only when this call has returned.
+            # Also return before applying entries if a response is pending: the owner can send it only after this call.
             if ready.apply or (ready.responses and self.core.log.can_apply):
                 break
         if self._applier.has_more:
@@ -290,7 +292,7 @@ class Replica:
             self._on_notice(notice)
         for accepted in ready.accepted:
             self._accepted(accepted)
-        if ready.soft_state is not None:  # after the accepted ones, which fail if leadership is lost
+        if ready.soft_state is not None:  # after ready.accepted, so that losing leadership fails those proposals too
             self._change_soft_state(ready.soft_state)
         for refused in ready.refused:
             self._refused(refused)
@@ -317,7 +319,7 @@ class Replica:
             self._applier.take_snapshot(self._wanted_snapshot_ended)
 
     def _wanted_snapshot_ended(self, outcome: Outcome | Failure) -> None:
-        """After any other failure, such as a lack of new entries, the core asks again later."""
+        """Tell the core if the state is unstorable.  After any other failure, it simply asks again later."""
         if isinstance(outcome, Failure) and isinstance(outcome.error, UnstorableStateError):
             self.step(SnapshotFailed())
 
@@ -367,7 +369,8 @@ class Replica:
         self._proposed.pop(read.key)(Outcome(read.index))
 
     def _change_soft_state(self, state: SoftState) -> None:
-        # Perhaps this server has led since the last state, too shortly to be told of, and has accepted proposals.
+        # Since the last soft state, this server may have led an earlier term too briefly for it to be reported.  The
+        # proposals that it accepted in that term must fail as well.
         lost = state.role is not Role.LEADER or any(waiter.term < state.term for waiter in self._waiting.values())
         if state.term != self.soft_state.term:
             self.terms_seen += 1
@@ -379,7 +382,7 @@ class Replica:
     # --- applied ---------------------------------------------------------------------------
 
     def _applied(self, entries: tuple[Entry, ...], results: Iterable[Answer], index: Index) -> None:
-        """Answer the proposals among ``entries``, of which there are none after a restore."""
+        """Complete the proposals that wait for ``entries``; after a restore, ``entries`` is empty."""
         waiting = self._waiting
         if waiting:
             for entry, result in zip(entries, results, strict=True):

@@ -1,4 +1,7 @@
-"""Decides when a node takes a snapshot."""
+"""Decides when a node takes a snapshot.
+
+Frequent snapshots pause the state machine, while rare ones let the log and the restart time grow.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,13 @@ from matchengine.replication.raft.types import ServerId
 
 #: The log may be this many times as large as the last snapshot (thesis section 5.1.2).
 _LOG_PER_SNAPSHOT: Final = 2
-#: The log is in memory as well, so it never gets more than this many times ``bytes``.
+#: The log is also held in memory, so its size threshold never exceeds this multiple of ``SnapshotPolicy.bytes``.
 _MAX_GROWTH: Final = 4
 #: A snapshot that pauses a node for this time delays clients more than a change of the leader does.
 LONG_PAUSE_S: Final = 0.2
-#: By default, this many entries lie between two long snapshots for each second of their pause.
+#: Under the default policy, long snapshots are this many entries apart for each second that they pause the node.
 _ENTRIES_PER_PAUSE_S: Final = 160_000
-#: A restart applies these entries again, and they are in memory.
+#: The maximum number of entries between long snapshots: they are held in memory, and a restart has to replay them.
 _MAX_ENTRIES: Final = 256 * 1024
 
 
@@ -44,7 +47,7 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
             raise ValueError(f"snapshot.head_start: {self.head_start} is not from 0 to below 1")
 
     def __reduce__(self) -> str | tuple[Any, ...]:
-        # The default keeps its identity in a NodeConfig that is sent to another process.
+        # Pickle the default by name, so that it is still DEFAULT_POLICY when a NodeConfig is sent to another process.
         return "DEFAULT_POLICY" if self is DEFAULT_POLICY else super().__reduce__()
 
     def bytes_after(self, snapshot_bytes: int) -> int:
@@ -59,12 +62,12 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, head_start=zlib.crc32(server_id.encode()) / 2**33)
 
 
-#: Recognized by its identity, because a user's policy keeps its intervals even if they equal these.
+#: Compared by identity: only the default is stretched for long snapshots, never a user's policy with equal values.
 DEFAULT_POLICY: Final = SnapshotPolicy()
 
 
 def stretched_policy(pause_s: float) -> SnapshotPolicy | None:
-    """The policy that replaces the default while a snapshot takes ``pause_s``; None if that is not long."""
+    """The policy that replaces the default while snapshots pause the node for ``pause_s``; None for a short pause."""
     if pause_s < LONG_PAUSE_S:
         return None
     entries = min(round(pause_s * _ENTRIES_PER_PAUSE_S), _MAX_ENTRIES)
