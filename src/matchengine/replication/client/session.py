@@ -1,11 +1,12 @@
-"""A pipelined session, which has each command executed exactly once and in order, also when the leader changes.
+"""A pipelined client session: each command is executed exactly once and in order, even if the leader changes.
 
-Commands wait in a queue in the order of their sequences and are written to a stream to the leader.  Answers arrive in
-the same order and remove them.  After the stream has broken, the remaining commands are sent to the next leader, with
-the same sequences.
+When a stream breaks, the client cannot know which of its commands were executed.  So every command has a sequence
+number, by which the cluster deduplicates it, and stays queued until its answer arrives.  Commands are written to the
+leader's stream in sequence order, and answers arrive in the same order.  After a break, the queued commands are resent
+to the next leader with the same sequence numbers.
 
-Rule of this file.  No command gets a sequence before the first session is open.  So a call that gives up meanwhile has
-no effect, and an opening that has failed can begin anew.
+Rule of this file.  No command gets a sequence number before the first session is open.  So a call that gives up before
+then has no effect, and a failed attempt to open can start over.
 """
 
 from __future__ import annotations
@@ -53,20 +54,21 @@ NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], Command
 Prepared: TypeAlias = tuple[C, Callable[[Any], None]]
 
 TIMEOUT_S: Final = 10.0
-#: As many requests as a node reads ahead on a stream.  With half as many, large batches leave it idle at times.
+#: The default window, equal to a node's read-ahead on a stream.  With half of it, large batches leave the node idle at
+#: times.
 WINDOW: Final = 64
-#: How many clients with one event loop and the same addresses open at a time.  Each makes a connection, and a thousand
-#: TLS handshakes at once would keep the leader from sending heartbeats.
+#: The maximum number of sessions that open concurrently, per event loop and address list.  Each makes a connection, and
+#: a thousand TLS handshakes at once would keep the leader from sending heartbeats.
 _MAX_OPENING: Final = 128
 _turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, tuple[str, ...]], asyncio.Semaphore]()
 
 
 class UnaryCall(Protocol):
-    """A command that is the request of a unary method.  Where the stream carries calls, the wire packs it instead."""
+    """A command for a unary RPC. If the stream can carry such calls, it is sent on the stream instead."""
 
     @property
     def stand_in(self) -> Any:
-        """A command without effect that any stream takes from this client, or None."""
+        """A no-op command that can fill this command's sequence number on any stream, or None if there is none."""
         ...
 
     async def send(self, channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
@@ -75,14 +77,14 @@ class UnaryCall(Protocol):
 
 
 class Wire(Protocol[C_contra, A_co]):
-    """The messages of one service for commands and answers."""
+    """Encodes the commands and decodes the answers of one gRPC service."""
 
     def open(self, channel: grpc.aio.Channel) -> Any:
         """Open a bidirectional stream."""
         ...
 
     def request(self, session_id: int, sequence: int, acknowledged: int, command: C_contra, position: int) -> Any:
-        """The request with one command; the answer will begin at ``position``."""
+        """Build the request for one command, asking for its answer from ``position`` onwards."""
         ...
 
     def command_bytes(self, command: C_contra) -> int:
@@ -90,7 +92,7 @@ class Wire(Protocol[C_contra, A_co]):
         ...
 
     def size(self, response: Any) -> int:
-        """The size of the response's part of the answer, in the units of positions."""
+        """How much of the answer this response carries, in the same units as ``position``."""
         ...
 
     def rest(self, response: Any, known: int) -> Any:
@@ -119,9 +121,10 @@ class Assembly(Protocol[A_co]):
 
 
 class Ticket(Generic[A]):
-    """A caller that waits for an answer.  ``heard`` gets each response; with ``keeps`` they are also joined.
+    """Tracks one queued command for the caller that awaits its answer.
 
-    ``on_end`` is called when the command has left the queue, also if the caller has given up.
+    ``heard`` is called with each response.  With ``keeps``, the responses are also joined into one result.  ``on_end``
+    is called when the command leaves the queue, even if the caller has given up.
     """
 
     __slots__ = ("assembly", "future", "heard", "keeps", "on_end")
@@ -159,20 +162,22 @@ class ClientSession(Generic[C, A]):
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
         self.watch: Callable[[], None] | None = None
-        #: Whether the next command opens a new session after this one has ended.  No command moves to the new session.
+        #: Whether the next command opens a new session once this one has ended.  Unanswered commands are never resent
+        #: in it.
         self.is_self_renewing = False
-        #: Whether :meth:`submit` raises once after the session has ended with its last command unanswered.  Its caller
-        #: may not have looked at that future yet, and would continue after a gap in the new session.
+        #: Whether :meth:`submit` raises once if the session ended with its last command unanswered.  The caller may not
+        #: have checked that command's future yet, and would otherwise continue in the new session unaware of the gap.
         self.reports_gaps = False
         self._last_submitted: Ticket[A] | None = None
         self._gap: MatchEngineError | None = None
-        #: The owner's last step of the opening.  It limits its own time, and no command is sent until it has succeeded.
+        #: The owner's hook for the last step of opening.  It has its own timeout, and must succeed before any command
+        #: is sent.
         self.before_commands: Callable[[], Awaitable[None]] | None = None
-        #: Why the last stream could not be opened, if that takes time.
+        #: Why the last stream could not be opened, for kinds of streams that do not open immediately.
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream
-        #: The calls that wait for a leader, and the commands that must not overtake them.
+        #: The number of callers that wait for a leader, including later commands that must not overtake them.
         self._waiting_in_line = 0
         self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
@@ -183,15 +188,15 @@ class ClientSession(Generic[C, A]):
         self._unary_call: asyncio.Task[None] | None = None
         self._failure: MatchEngineError | None = None
         self._opening = Opening(self._open)
-        #: Done when the opening has a stream.
+        #: Resolved once the current attempt to open has a stream to the leader.
         self._opened: asyncio.Future[None] | None = None
-        #: Whether the opening has its session, and only asks the leader its last questions.
+        #: Whether the session is established, and opening only has to learn the cluster's identity and members.
         self._is_meeting = False
         self._has_had_calls = False
         self._is_closed = False
-        #: The event loop in which it was first used.
+        #: The event loop in which this client was first used.
         self._loop: asyncio.AbstractEventLoop | None = None
-        #: Set while there is a leader to send to, and when there will be none any more.
+        #: Set while there is a stream to the leader, and also once the session has ended, so that waiters wake up.
         self._has_leader = asyncio.Event()
 
     # --- the user's side -------------------------------------------------------------------
@@ -203,7 +208,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def streams(self) -> int:
-        """How many streams there have been."""
+        """How many streams have been opened so far."""
         return self.driver.streams
 
     @property
@@ -213,7 +218,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def acknowledged(self) -> int:
-        """The sequence of the last command whose answer is here."""
+        """The sequence number of the last command whose answer has arrived."""
         return self.driver.commands.acknowledged
 
     @property
@@ -228,7 +233,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def is_needed(self) -> bool:
-        """Whether it is open, or has a caller for whom it keeps trying to open."""
+        """Whether the session is open, or has a caller for whom it must keep trying to open."""
         return self.is_open or self._has_had_calls or self._opening.has_waiters
 
     async def open(self, timeout_s: float) -> None:
@@ -242,7 +247,7 @@ class ClientSession(Generic[C, A]):
         try:
             is_open = await self._opens_within(timeout_s)
         finally:
-            # A program need not close a client that it could not open.
+            # Clean up here, because a program need not close a client that failed to open.
             if not self.is_needed:
                 await self._opening.abandon()
         if not is_open:
@@ -265,7 +270,7 @@ class ClientSession(Generic[C, A]):
         except TimeoutError:
             if not self._is_meeting:
                 return False
-            await self._opening.wait()  # the last questions limit their own time
+            await self._opening.wait()  # the remaining queries have their own timeout
         return True
 
     async def _why_not_open(self, timeout_s: float) -> NoLeaderError:
@@ -278,7 +283,7 @@ class ClientSession(Generic[C, A]):
         return await no_leader(self._nodes.given, self._nodes.channels, timeout_s)
 
     async def _open(self) -> None:
-        """One attempt of the opening.  It waits for a leader without a limit, because each caller has its own."""
+        """Make one attempt to open.  It waits for a leader indefinitely, because each caller has its own timeout."""
         self._require_usable()
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._calls.timeout_s
@@ -287,7 +292,7 @@ class ClientSession(Generic[C, A]):
             with waiting(self._nodes.given, self._nodes.channels.cluster):
                 async with turn:
                     self._opened = loop.create_future()
-                    # The session of an attempt that has failed may have expired since.
+                    # Replace the session of an earlier, failed attempt: it may have expired since.
                     self._calls.replaced_id = self.session_id or self._calls.replaced_id
                     self._begin_anew()
                     await self._opened
@@ -320,14 +325,14 @@ class ClientSession(Generic[C, A]):
             await self._nodes.close()
 
     async def until_open(self) -> None:
-        """Begin a call that needs the session, and wait for the opening; raises the error with which that fails."""
+        """Register a call that needs the session, and wait until it is open; raises the error if opening fails."""
         self.begin_call()
         await self._opening.wait()
 
     async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
         """Return the result of ``ask`` for the leader's address, or for its successor's if the leader hangs.
 
-        ``ask`` has no effect on the cluster, limits its own time, and raises no error of gRPC.
+        ``ask`` must not change the cluster, must have its own timeout, and must not raise gRPC errors.
         """
         leader = self.leader
         while True:
@@ -341,7 +346,8 @@ class ClientSession(Generic[C, A]):
     async def call_leader(self, call: Callable[[str], Awaitable[T]]) -> T:
         """Wait for room in the window and for a leader, and make one ``call`` with the leader's address.
 
-        The call takes no sequence, so others may overtake it.  Raises the errors of gRPC and of :meth:`submit`.
+        The call has no sequence number, so commands may overtake it.  Raises gRPC's errors, and the same errors as
+        :meth:`submit`.
         """
         check_cancelled = cancellation_check()
         await self.until_open()
@@ -353,17 +359,18 @@ class ClientSession(Generic[C, A]):
                 return await self._calls.while_leading(leader, call(leader))
             except grpc.aio.AioRpcError as error:
                 hint = failure(error).hint
-                # The call may only have waited behind the stream's commands, which a new stream would all repeat.
+                # The call may just have been stuck behind the stream's commands.  Keep the stream in that case, because
+                # a new stream would resend them all.
                 is_stream_watched = hint == leader and self.in_flight > 0
                 if error.code() is grpc.StatusCode.UNAVAILABLE and not is_stream_watched:
                     self.driver.moved_from(leader, hint)
                 raise
             except asyncio.CancelledError:
-                check_cancelled()  # otherwise gRPC has cancelled the call of a closed channel
+                check_cancelled()  # if this task was not cancelled, gRPC cancelled the call of a closed channel
                 raise StoppedError("the client was closed") from None
 
     def renew(self) -> None:
-        """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""
+        """Start opening a new session if this one has expired.  Later commands wait, as they do for a new leader."""
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
         has_ended = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
         self._gap = None
@@ -394,13 +401,13 @@ class ClientSession(Generic[C, A]):
             raise self._failure
 
     def forgo(self, reason: MatchEngineError) -> None:
-        """Count as open without a session at the cluster; each command raises ``reason``."""
+        """Mark the client as open without opening a session at the cluster; every command then raises ``reason``."""
         self._begin_open()
         self._opening.has_succeeded = True
         self.driver.end(reason)
 
     def begin_call(self) -> None:
-        """Note a call of the client.  Raises RefusedError in another event loop, and StoppedError after the close."""
+        """Register a call.  Raises RefusedError in another event loop, and StoppedError after :meth:`close`."""
         self._require_usable()
         self._has_had_calls = True
 
@@ -419,8 +426,8 @@ class ClientSession(Generic[C, A]):
     ) -> asyncio.Future[A]:
         """Queue one command, after waiting for room in the window; the future gets its answer.
 
-        ``heard``, if given, is called with every response, of which an answer in slices has many.  Unless the session
-        ``keeps`` them, the future gets the last one only.
+        ``heard``, if given, is called with every response; a sliced answer has several.  With ``keeps`` the future gets
+        the joined responses, and otherwise only the last one.
         """
         await self._take_room()
         if self._waiting_in_line:
@@ -432,11 +439,11 @@ class ClientSession(Generic[C, A]):
         return self._queue(command, heard, keeps=keeps)
 
     async def _wait_in_line(self) -> None:
-        """Wait for a leader behind the calls that do so already.  On failure, the place in the window is free again."""
+        """Wait for a leader, in FIFO order with the other waiters.  On failure, release the slot in the window."""
         self._waiting_in_line += 1
         try:
             if self._waiting_in_line > 1 and self._has_leader.is_set():
-                await asyncio.sleep(0)  # those ahead have been woken, and have not run yet
+                await asyncio.sleep(0)  # earlier waiters have been woken, but have not run yet
             await self._until_connected()
         except BaseException:
             self._room.release()
@@ -445,7 +452,7 @@ class ClientSession(Generic[C, A]):
             self._waiting_in_line -= 1
 
     async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> None:
-        """Wait for one place in the window, queue the commands from ``take()``, and return when all have ended."""
+        """Wait for one slot in the window, queue the commands from ``take()``, and return when all have ended."""
         await self._take_room()
         try:
             if batch := take():
@@ -470,7 +477,8 @@ class ClientSession(Generic[C, A]):
     async def submit_when_ready(self, prepare: Callable[[], Prepared[C] | None]) -> asyncio.Future[A] | None:
         """Wait for room and for a leader, and only then ``prepare`` a command; the future gets its last response.
 
-        A queued command cannot be taken back, so ``prepare`` leaves out what was given up meanwhile, or returns None.
+        A queued command cannot be withdrawn.  So ``prepare`` runs as late as possible, and can omit the requests that
+        were cancelled during the wait, or return None.
         """
         await self.until_open()
         await self._room.acquire()
@@ -496,8 +504,8 @@ class ClientSession(Generic[C, A]):
     async def call(self, command: C, on_queued: Callable[[bool], None]) -> A:
         """Queue a command that is a :class:`UnaryCall`, and return its answer; raises RefusedError if it is refused.
 
-        If the caller gives up before any node has the command, it is taken back.  Otherwise the session keeps trying.
-        ``on_queued`` gets True when the command enters the queue, and False when it is taken back.
+        If the caller gives up before any node has the command, the command is withdrawn.  Otherwise the session keeps
+        retrying.  ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
         """
         await self._take_room()
         await self._wait_in_line()
@@ -540,7 +548,8 @@ class ClientSession(Generic[C, A]):
             if not isinstance(error, UnknownOutcomeError) or call.stand_in is None:
                 self._end(error)
                 return
-            # An earlier attempt may have used the sequence.  Either way, the stand-in closes the gap for the others.
+            # An earlier attempt may or may not have used this sequence number.  Send a no-op under it, so that later
+            # commands find no gap either way.
             numbered.command = call.stand_in
             numbered.is_call = False
             ticket.fail(error)
@@ -581,10 +590,10 @@ class ClientSession(Generic[C, A]):
         return self._new_stream(self, self._calls, address)
 
     def session_opened(self) -> None:
-        """The session has its id.  :meth:`open` returns when there is a stream as well."""
+        """Do nothing: the session has its id, but :meth:`open` also waits for a stream."""
 
     def session_over(self, error: MatchEngineError, tickets: list[Ticket[A]]) -> None:
-        """The session has ended; these commands have no answer."""
+        """Fail the unanswered commands in ``tickets`` with ``error``, because the session has ended."""
         self._failure = error
         if self._last_submitted in tickets:
             self._gap = error
@@ -599,7 +608,7 @@ class ClientSession(Generic[C, A]):
         self._has_leader.set()
 
     def sliced(self, ticket: Ticket[A], response: Any, known: int) -> None:
-        """Take a slice of an answer, but not the last."""
+        """Handle a slice of an answer other than the last; its first ``known`` units were received before."""
         if ticket.future.done():
             return
         if known:
@@ -612,9 +621,9 @@ class ClientSession(Generic[C, A]):
             ticket.heard(response)
 
     def answered(self, ticket: Ticket[A], response: Any, known: int) -> None:
-        """Take an answer, or its last slice, and complete the command."""
+        """Handle an answer, or its last slice, and complete the command."""
         if ticket is self._last_submitted:
-            self._last_submitted = None  # or it would keep an answer of any size alive
+            self._last_submitted = None  # the ticket would keep an arbitrarily large answer in memory
         if ticket.on_end is not None:
             ticket.on_end()
             self._nodes.answered(self.driver.leader)
@@ -640,7 +649,7 @@ class ClientSession(Generic[C, A]):
             ticket.future.set_result(ticket.assembly.whole())
 
     def conversing(self, *, on: bool) -> None:
-        """A stream has begun or ended."""
+        """Record that a stream to the leader has opened (``on``) or closed."""
         if on:
             self._has_leader.set()
             self._call_if_due()
