@@ -187,7 +187,7 @@ notebook: $(COMPILED)
 
 screenshot: $(COMPILED)
 	tests/install.sh clients
-	PYTHONPATH=tests:tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
+	PYTHONPATH=tests/support:tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
 bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figures of docs/reference/performance.md
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib

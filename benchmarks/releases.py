@@ -29,7 +29,7 @@ class Release:
         return (self.directory / "src/matchengine/exchange/futures").is_dir()
 
     def has_quick_backtests(self) -> bool:
-        return (self.directory / "src/matchengine/backtest/stream_schedule.py").exists()
+        return any(self.directory.glob("src/matchengine/**/backtest/stream_schedule.py"))
 
 
 THIS = Release("matchengine", ROOT, sys.executable)

@@ -27,8 +27,8 @@ from matchengine.cli.node import PREFIX
 from matchengine.compat import PUBLIC_MODULES
 from matchengine.exchange.types import Reason
 from matchengine.export import monitor
+from matchengine.up.venue_file import keys
 from matchengine.util.printable import json_line
-from matchengine.venue_file import keys
 
 PACKAGE = Path(__file__).resolve().parents[1] / "src/matchengine"
 

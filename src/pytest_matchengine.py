@@ -99,7 +99,7 @@ def _venue_class(fixture: str) -> type[Venue]:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     """Add the bot's requests to the report of a failed test, for each of its fixtures that is a venue."""
     report = (yield).get_result()
-    module = sys.modules.get("matchengine.testing.venue")
+    module = sys.modules.get("matchengine.bot_testing.venue")
     if report.failed and module:
         fixtures = getattr(item, "funcargs", None) or {}
         venues = {value: name for name, value in fixtures.items() if isinstance(value, module.Venue)}

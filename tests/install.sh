@@ -182,10 +182,10 @@ install() {
         system) install_system ;;
         clients) "${pip[@]}" install -c constraints.txt --no-compile --group web-clients --group notebook ;;
         go)
-            GOGC=400 .venv/bin/python tests/go_programs.py >/dev/null
+            GOGC=400 .venv/bin/python tests/support/go_programs.py >/dev/null
             go -C examples/go_fills mod download
             ;;
-        java) .venv/bin/python tests/java_libraries.py tests/interop/quickfixj tests/export/kafka ;;
+        java) .venv/bin/python tests/support/java_libraries.py tests/interop/quickfixj tests/export/kafka ;;
         nginx) unpack nginx nginx libnginx-mod-stream ;;
         prometheus) unpack prometheus prometheus ;;
         etcd)
@@ -194,7 +194,7 @@ install() {
             ;;
         kubernetes)
             from_conda_forge kubernetes kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
-            PYTHONPATH=tests .venv/bin/python tests/integration/kubernetes/control_plane.py
+            PYTHONPATH=tests/support .venv/bin/python tests/integration/kubernetes/control_plane.py
             ;;
         compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;
@@ -212,7 +212,7 @@ install() {
             npm install --silent --ignore-scripts --no-package-lock --no-audit --no-fund --prefix build/grpc-js \
                 @grpc/grpc-js@1.14.7 @grpc/proto-loader@0.8.1
             ;;
-        xchange) .venv/bin/python tests/java_libraries.py tests/bots/xchange ;;
+        xchange) .venv/bin/python tests/support/java_libraries.py tests/bots/xchange ;;
         wine) install_wine ;;
         qemu) install_qemu ;;
         guest) install_guest ;;

@@ -32,14 +32,14 @@ PARTS = {
     "sim": Part("testing/simulator", COMPUTING, tools="pythons"),
     "memory": Part("exchange/test_sanitizers.py fuzz", COMPUTING, targets="fuzz hostile"),
     "rules": Part("exchange venue", COMPUTING),
-    "flows": Part("flows", COMPUTING),
+    "flows": Part("up/flows", COMPUTING),
     "releases": Part("compat", WAITING, tools="go"),
     "upgrades": Part("interop integration/*_upgrade.py", WAITING, tools="go java"),
     "programs": Part(
-        "bots backtest", WAITING, tools="go bot-pythons freqtrade nautilus hummingbot node-binance xchange"
+        "bots bot_testing/backtest", WAITING, tools="go bot-pythons freqtrade nautilus hummingbot node-binance xchange"
     ),
-    "drills": Part("drill examples", WAITING, tools="go grpc-js"),
-    "gateways": Part("gateways embedded", WAITING),
+    "drills": Part("bot_testing/drill examples", WAITING, tools="go grpc-js"),
+    "gateways": Part("gateways bot_testing/embedded", WAITING),
     "platforms": Part("platforms", ALONE, tools="wine qemu"),
     "power": Part("integration/test_power_cuts.py", ALONE, tools="guest"),
     "deployment": Part("integration export", WAITING, tools="go java nginx kubernetes"),

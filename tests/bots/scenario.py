@@ -40,7 +40,7 @@ def age_venue():
     with start("ageing", [*MATCHENGINE, "up", "ageing.toml", "--json"], stdout=subprocess.PIPE) as up:
         try:
             nodes = json.loads(up.stdout.readline())["nodes"]
-            subprocess.run([sys.executable, Path(__file__).parents[1] / "aged_venues.py", *nodes], check=True)
+            subprocess.run([sys.executable, Path(__file__).parents[1] / "support/aged_venues.py", *nodes], check=True)
         finally:
             up.terminate()
 

@@ -6,7 +6,7 @@ import json
 
 from surface_of_output import printed, requested
 
-from matchengine.venue_file.model import FUND_ACCOUNT
+from matchengine.up.venue_file.model import FUND_ACCOUNT
 
 FUTURES_VENUE = """\
 extends = "binance_futures"

@@ -373,7 +373,7 @@ def venue_answers(exchange):
     yield "up", keys(ready)
     yield from printed(exchange, VENUE_CALLS.split("\n"))
     yield from requested(exchange, ready, VENUE_REQUESTS)
-    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.drill.report:DrillReport")))
+    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.bot_testing.drill.report:DrillReport")))
 
 
 def control_answers(exchange):

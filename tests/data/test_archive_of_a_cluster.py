@@ -19,8 +19,8 @@ from matchengine.data.archive import ArchiveSettings, archive
 from matchengine.data.tables import widened
 from matchengine.sync import ExchangeReader
 from matchengine.testing import Venue
-from matchengine.traders.agents import MarketSettings
-from matchengine.traders.market import run_market
+from matchengine.up.traders.agents import MarketSettings
+from matchengine.up.traders.market import run_market
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from rewound_exchange import RewoundExchange

@@ -15,9 +15,9 @@ import pyarrow as pa
 import pytest
 
 from matchengine.export.kafka_properties import read_properties
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.util import user_files
 from matchengine.util.user_files import read_bytes, read_text, read_toml
-from matchengine.venue_file.reading import read_venue
 
 TEXT = 'id = "Zürich"\n' * 20
 

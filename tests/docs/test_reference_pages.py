@@ -17,11 +17,11 @@ from matchengine.compat import PUBLIC_MODULES
 from matchengine.exchange.types import Reason
 from matchengine.gateways.fix.settings_file import SESSION_KEYS
 from matchengine.gateways.web.server.strict import MarketFilters
+from matchengine.up.venue_file import keys
+from matchengine.up.venue_file.model import UpSettings
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.venue.client.arguments import ASSET_OPTIONS, RuleArguments
 from matchengine.venue.trading_days import TradingDays
-from matchengine.venue_file import keys
-from matchengine.venue_file.model import UpSettings
-from matchengine.venue_file.reading import read_venue
 
 
 def test_the_configuration_has_the_settings_that_a_file_may_have(capsys):

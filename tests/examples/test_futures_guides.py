@@ -3,8 +3,8 @@
 import re
 
 import pytest
+from tests.bot_testing.user_project import run_pytest
 from tests.docs.page_blocks import run_by
-from tests.testing.user_project import run_pytest
 
 from missing import require_packages
 

@@ -7,12 +7,12 @@ from importlib import import_module
 from itertools import product
 
 import pytest
+from tests.bot_testing.user_project import run_pytest
 from tests.docs.page_blocks import ROOT, blocks_of
-from tests.testing.user_project import run_pytest
 
 from loopback_programs import run_on_loopback
 from matchengine import BUY, SELL
-from matchengine.embedded.faults.kinds import PROXY_FAULTS, RACES, proxy_fault
+from matchengine.bot_testing.embedded.faults.kinds import PROXY_FAULTS, RACES, proxy_fault
 from missing import require_packages
 
 LOT = Decimal("0.00001")

@@ -5,8 +5,8 @@ from collections import Counter
 from itertools import count
 
 import pytest
+from tests import night
 
-import night
 from night import PARTS, ROOT
 from searches import VARIABLE, Search
 

@@ -33,7 +33,7 @@ FailureAction=poweroff
 
 [Service]
 WorkingDirectory=/{CHECKOUT}
-Environment=PYTHONPATH=tests
+Environment=PYTHONPATH=tests/support
 ExecStart=/usr/bin/python3 -B tests/integration/guest_trader.py
 StandardOutput=file:/dev/ttyS1
 StandardError=journal

@@ -23,12 +23,12 @@ NOT_FOR_WINDOWS = ("tools/chaos/", "replication/backends/hashicorp/")
 ALLOWED = {
     "util/interruptible.py": ["asyncio.run_coroutine_threadsafe"],
     # They run in a bot, whose threads the end of the backtest wakes.  The last two do not block.
-    "backtest/inside/turns.py": ["thread.gate.acquire"],
-    "backtest/inside/waits.py": ["self._lock.acquire", "self._lock.acquire"],
+    "bot_testing/backtest/inside/turns.py": ["thread.gate.acquire"],
+    "bot_testing/backtest/inside/waits.py": ["self._lock.acquire", "self._lock.acquire"],
     # Only the disk's thread takes from it.
     "replication/backends/native/disk_thread.py": ["queue.SimpleQueue"],
     # They are coroutines, which a function of that file awaits.
-    "drill/run.py": ["venue.wait", "interrupted.wait", "interrupted.wait"],
+    "bot_testing/drill/run.py": ["venue.wait", "interrupted.wait", "interrupted.wait"],
     # The helper that presses Ctrl-C waits for nothing.
     "util/system/windows.py": ["subprocess.run"],
 }

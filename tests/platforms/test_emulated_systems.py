@@ -39,7 +39,7 @@ for history in {histories}:
 #: Runs a Python program under the guard.
 GUARDED = """
 import pathlib, subprocess, sys
-from matchengine.bot_start.preparation import prepare_bot
+from matchengine.bot_testing.bot_start.preparation import prepare_bot
 
 bot = prepare_bot(pathlib.Path(), url="http://127.0.0.1:8080")
 sys.exit(subprocess.call([sys.executable, *sys.argv[1:]], env=bot.environment))
@@ -177,7 +177,7 @@ def run_at_mocks(directory, *command, **variables):
     """The output of a command in a namespace that has only loopback, and what the mocks there have received."""
     sandbox = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
     job = json.dumps([list(map(str, command)), {"PATH": os.environ["PATH"], "HOME": str(directory), **variables}])
-    mocks = [*sandbox, sys.executable, ROOT / "tests/bot_start/at_mocks.py"]
+    mocks = [*sandbox, sys.executable, ROOT / "tests/bot_testing/bot_start/at_mocks.py"]
     ended = subprocess.run(mocks, input=job.encode(), cwd=directory, capture_output=True, check=False)
     assert ended.returncode == 0, ended.stderr.decode(errors="replace")
     return json.loads(ended.stdout)
@@ -220,7 +220,7 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
     variables = own_wine_server(tmp_path)
 
     def run_bot(name, *arguments):
-        bot = f"Z:{ROOT}/tests/backtest/bots/{name}"
+        bot = f"Z:{ROOT}/tests/bot_testing/backtest/bots/{name}"
         return backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", bot, *arguments, **variables)
 
     # Wine reports our own CPU time as that of any other process, so it cannot tell whether a child is at work.
@@ -235,7 +235,7 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
 
 
 def test_the_guard_holds_on_windows(pure_windows_python, tmp_path, namespaces):
-    bot = [f"Z:{ROOT}/tests/bot_start/connecting_bot.py", "192.0.2.1"]
+    bot = [f"Z:{ROOT}/tests/bot_testing/bot_start/connecting_bot.py", "192.0.2.1"]
     output, received = run_at_mocks(tmp_path, *pure_windows_python, "-c", GUARDED, *bot, **own_wine_server(tmp_path))
     assert [way for way, is_blocked in json.loads(output).items() if not is_blocked] == ["local database"]
     assert [each for each in received if each != ["127.0.0.1", ""]] == [["127.0.0.1", "hello"]]

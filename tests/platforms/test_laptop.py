@@ -1,6 +1,6 @@
 """The installed package, used as on a laptop, on whatever system runs this file.
 
-It needs the package with its extras ``web`` and ``data``, pytest and ccxt, and ``tests/fix_client.py``:
+It needs the package with its extras ``web`` and ``data``, pytest and ccxt, and ``tests/support/fix_client.py``:
 
     python -m pytest -c tests/platforms/laptop.ini tests/platforms/test_laptop.py
 """

@@ -3,7 +3,7 @@
 import pytest
 
 from matchengine.cli import up as command
-from matchengine.venue_file.reading import EXAMPLES, read_venue
+from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 
 
 def extending(name):

@@ -11,11 +11,11 @@ from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import run_by
 
 from matchengine import BUY, IOC, SELL
+from matchengine.bot_testing.embedded.venue import open_test_venue
 from matchengine.cluster.processes import PROGRAM
-from matchengine.embedded.venue import open_test_venue
 from matchengine.testing import Venue
-from matchengine.venue_file.contest import contest_warnings
-from matchengine.venue_file.reading import EXAMPLES, read_venue
+from matchengine.up.venue_file.contest import contest_warnings
+from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
 
 ROOM, LIMITS, CONTRACT = run_by(__file__, "docs/guides/class.md")

@@ -2,7 +2,7 @@
 
 from matchengine.gateways.web.serving import certificate_in
 from matchengine.up import network
-from matchengine.venue_file.reading import read_venue
+from matchengine.up.venue_file.reading import read_venue
 
 
 def test_the_certificate_follows_the_addresses_of_the_machine_and_otherwise_stays(tmp_path, monkeypatch):

@@ -4,12 +4,12 @@ import pytest
 from msgspec.structs import replace
 
 from matchengine import RefusedError
-from matchengine.embedded.venue import open_test_venue
-from matchengine.flows import past
-from matchengine.flows.node_access import OnlyVoter
+from matchengine.bot_testing.embedded.venue import open_test_venue
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.contracts.levels import Levels
-from matchengine.venue_file.reading import read_venue
+from matchengine.up.flows import past
+from matchengine.up.flows.node_access import OnlyVoter
+from matchengine.up.venue_file.reading import read_venue
 
 
 async def start(path):

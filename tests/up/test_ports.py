@@ -8,9 +8,9 @@ import pytest
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.up.directory import settle_addresses
-from matchengine.venue_file import reading
-from matchengine.venue_file.inheritance import BUILT_IN
-from matchengine.venue_file.reading import read_venue
+from matchengine.up.venue_file import reading
+from matchengine.up.venue_file.inheritance import BUILT_IN
+from matchengine.up.venue_file.reading import read_venue
 
 ONE_NODE = "accounts.a = { number = 1, fix = true }\n[venue]\nnodes = 1\n"
 REASONS = {errno.EACCES: "the system has reserved the port", errno.EADDRINUSE: "the port is in use"}

@@ -6,8 +6,8 @@ import pytest
 
 from matchengine import NodeConfig
 from matchengine.cluster.processes import free_addresses
-from matchengine.flows.past import exchange_node
 from matchengine.testing import Venue
+from matchengine.up.flows.past import exchange_node
 
 
 @pytest.fixture(autouse=True)

@@ -19,14 +19,14 @@ from tests.docs.page_blocks import ROOT
 
 from command_line import run_here
 from fix_client import FixClient
+from matchengine.bot_testing.embedded.venue import embed_venue
 from matchengine.cli.up import _welcome
 from matchengine.cluster.processes import PROGRAM
-from matchengine.embedded.venue import embed_venue
 from matchengine.errors import InputError, RefusedError
 from matchengine.sync import ExchangeReader
 from matchengine.up.default_file import write_default_file
 from matchengine.up.directory import settle_addresses
-from matchengine.venue_file.reading import EXAMPLES, read_venue
+from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
 from waiting import until
 

@@ -12,19 +12,19 @@ from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
-from matchengine.backtest.market import MarketPlan, market_of_candles, market_of_venue_file
-from matchengine.bot_start.fence_rules import parse_allowed_hosts
-from matchengine.bot_start.preparation import require_guard
+from matchengine.bot_testing.backtest.market import MarketPlan, market_of_candles, market_of_venue_file
+from matchengine.bot_testing.bot_start.fence_rules import parse_allowed_hosts
+from matchengine.bot_testing.bot_start.preparation import require_guard
 from matchengine.cli.drill import account_in
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.options import Json, whole
 from matchengine.cli.times import OptionalTime
-from matchengine.flows.file_dates import date_text
+from matchengine.up.flows.file_dates import date_text
+from matchengine.up.venue_file.model import NO_SETTINGS, FillRule, FuturesSettings
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 from matchengine.venue.client.arguments import duration_ns
-from matchengine.venue_file.model import NO_SETTINGS, FillRule, FuturesSettings
 
 _FILE_SUFFIXES: Final = (".toml", ".zip", ".csv", ".tsv", ".txt", ".gz", ".json", ".feather", ".parquet", "*")
 _FUNDS: Final = re.compile(r"([A-Z0-9]+)=([0-9]+(?:\.[0-9]+)?)")
@@ -115,7 +115,7 @@ def backtest(
 
     """
     with needs_extra("web"):
-        from matchengine.backtest import report, report_data, report_files, run  # noqa: PLC0415 - optional packages
+        from matchengine.bot_testing.backtest import report, report_data, report_files, run  # noqa: PLC0415 - optional packages
     report_files.set_aside(output)
     files, command = _split(words)
     every_ms = _parse_every(every) if every else 0

@@ -15,10 +15,10 @@ from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
+from matchengine.up.venue_file.tables import read_source
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.trading_days import TradingDays, is_special
-from matchengine.venue_file.tables import read_source
 
 app = App(name="calendar", help="Manage the calendars that set trading hours.", result_action="return_value")
 

@@ -17,23 +17,23 @@ from urllib.parse import urlencode
 import msgspec
 from cyclopts import App, Parameter
 
+from matchengine.bot_testing.embedded.advances import wait_with_progress
+from matchengine.bot_testing.embedded.controls import CONTROLS
+from matchengine.bot_testing.embedded.views import VIEWS
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.options import Json
-from matchengine.embedded.advances import wait_with_progress
-from matchengine.embedded.controls import CONTROLS
-from matchengine.embedded.views import VIEWS
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.server.api_errors import NO_CONTROLS
 from matchengine.gateways.web.server.call import ENDS_ON_CLOSE_HEADER
 from matchengine.gateways.web.server.signatures import sign
 from matchengine.replication.auth.directory import CERTIFICATE
 from matchengine.up.directory import running_addresses
+from matchengine.up.venue_file.model import VenueFile
+from matchengine.up.venue_file.plan import keys_of
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.util.interruptible import InterruptibleFuture
 from matchengine.util.printable import json_line, printable
 from matchengine.util.system import command_line
-from matchengine.venue_file.model import VenueFile
-from matchengine.venue_file.plan import keys_of
-from matchengine.venue_file.reading import read_venue
 
 app = App(
     name="test",

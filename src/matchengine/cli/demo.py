@@ -15,9 +15,9 @@ from matchengine.replication.config import check_address
 from matchengine.tools.demo.demonstration import run_demo
 from matchengine.tools.demo.screen import screen
 from matchengine.up.declared import DeclaredVenue
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.util.printable import json_line
 from matchengine.util.system import kill_line
-from matchengine.venue_file.reading import read_venue
 
 _VENUE = """
 venue = {{ port = 0, web = {web}, insecure = true, engine = "{engine}" }}

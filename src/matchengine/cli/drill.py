@@ -12,21 +12,21 @@ from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.bot_start.preparation import require_guard
+from matchengine.bot_testing.bot_start.preparation import require_guard
+from matchengine.bot_testing.drill.schedule import parse_kinds
+from matchengine.bot_testing.drill.verdicts import SUSPECTED_KINDS, DrillVerdict, MistakeKind
+from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.loop import run
 from matchengine.cli.options import Json, whole
 from matchengine.cluster.processes import free_addresses
-from matchengine.drill.schedule import parse_kinds
-from matchengine.drill.verdicts import SUSPECTED_KINDS, DrillVerdict, MistakeKind
-from matchengine.embedded.faults.kinds import DrillFaultKind
 from matchengine.replication.config import check_address, is_loopback
+from matchengine.up.venue_file.inheritance import BUILT_IN
+from matchengine.up.venue_file.model import VenueFile
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
-from matchengine.venue_file.inheritance import BUILT_IN
-from matchengine.venue_file.model import VenueFile
-from matchengine.venue_file.reading import read_venue
 
 _ALL_FAULTS: Final = ",".join(DrillFaultKind)
 _DAY_S: Final = 86_400
@@ -105,8 +105,8 @@ def drill(
 
     """
     with needs_extra("web"):
-        from matchengine.drill.expectations import BotIntent  # noqa: PLC0415 - its packages are optional
-        from matchengine.drill.run import DrillSettings, run_drill  # noqa: PLC0415 - as above
+        from matchengine.bot_testing.drill.expectations import BotIntent  # noqa: PLC0415 - its packages are optional
+        from matchengine.bot_testing.drill.run import DrillSettings, run_drill  # noqa: PLC0415 - as above
     # The parser does not tell where "--" was.
     has_file = bool(words) and words[0].endswith(".toml")
     file, command = read_venue(Path(words[0]) if has_file else BUILT_IN["drill"]), words[has_file:]

@@ -108,7 +108,7 @@ def _in_file(path: str) -> dict[str, SessionSettings]:
     # A pipe can be read only once.
     if not (os.path.isfile(expand_home(path)) and read_toml(path).keys() & {"accounts", "extends"}):
         return read_sessions(path)
-    from matchengine.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
+    from matchengine.up.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
 
     return read_venue(path).sessions
 

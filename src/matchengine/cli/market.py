@@ -11,8 +11,8 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.exchange.grants import LAST_ACCOUNT
-from matchengine.traders.agents import AGENTS, MIN_COMMANDS, MarketSettings
-from matchengine.traders.market import MarketResult, run_market
+from matchengine.up.traders.agents import AGENTS, MIN_COMMANDS, MarketSettings
+from matchengine.up.traders.market import MarketResult, run_market
 from matchengine.util.printable import json_line
 
 

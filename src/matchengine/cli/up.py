@@ -18,18 +18,18 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import PROGRAM
-from matchengine.flows.events import VenueEvent
 from matchengine.replication.config import is_loopback
 from matchengine.up.declared import DeclaredVenue
 from matchengine.up.default_file import BinanceMarket, write_binance_file, write_default_file
+from matchengine.up.flows.events import VenueEvent
 from matchengine.up.key_tables import OPERATORS_TABLE, TRADERS_TABLE
 from matchengine.up.network import web_urls
 from matchengine.up.running import open_venue
+from matchengine.up.venue_file.model import UpSettings, VenueFile
+from matchengine.up.venue_file.reading import ONE_NATIVE_NODE, read_venue
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
 from matchengine.util.system import command_line, kill_line
-from matchengine.venue_file.model import UpSettings, VenueFile
-from matchengine.venue_file.reading import ONE_NATIVE_NODE, read_venue
 
 #: With more keys, as those of a class, only the operators' are printed.
 _MAX_SHOWN: Final = 5
@@ -89,7 +89,7 @@ def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_js
     check_kernel()
     with needs_extra("web"):
         # For every venue, so that a missing package is named now, and not when the nodes run.
-        from matchengine.embedded.venue import open_test_venue  # noqa: PLC0415 - its packages are optional
+        from matchengine.bot_testing.embedded.venue import open_test_venue  # noqa: PLC0415 - its packages are optional
 
     is_open = False
 

@@ -18,12 +18,12 @@ from matchengine.up.default_file import DEFAULT_VENUE
 from matchengine.up.directory import running_addresses
 from matchengine.up.key_tables import write_key_tables
 from matchengine.up.secret_files import protect_secrets
+from matchengine.up.venue_file import plan as planning
+from matchengine.up.venue_file.model import VenueFile
+from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
 from matchengine.util.system import command_line
 from matchengine.util.user_files import expand_home
-from matchengine.venue_file import plan as planning
-from matchengine.venue_file.model import VenueFile
-from matchengine.venue_file.reading import EXAMPLES, read_venue
 
 _DEFAULT_FILE: Final = Path("venue.toml")
 _IN_A_LINE: Final = 3

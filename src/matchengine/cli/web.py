@@ -131,7 +131,7 @@ def web(
 
 
 def _strict_rules(path: str) -> StrictRules:
-    from matchengine.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
+    from matchengine.up.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
 
     if rules := read_venue(path).up.strict:
         return rules

@@ -8,12 +8,12 @@ and need no extra.
 
 from typing import TYPE_CHECKING, Any
 
+from matchengine.bot_testing.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.testing.checked_machine import CheckedMachine
-from matchengine.testing.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.util.extras import needs_extra
 
 if TYPE_CHECKING:
-    from matchengine.testing.venue import Venue
+    from matchengine.bot_testing.venue import Venue
 
 __all__ = ["CheckedMachine", "Venue", "redirect_binance_sdk", "redirect_ccxt", "redirect_python_binance"]
 
@@ -23,5 +23,5 @@ def __getattr__(name: str) -> Any:
     if name != "Venue":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     with needs_extra("web"):
-        from matchengine.testing.venue import Venue  # noqa: PLC0415 - see above
+        from matchengine.bot_testing.venue import Venue  # noqa: PLC0415 - see above
     return Venue

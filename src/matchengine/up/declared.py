@@ -10,32 +10,32 @@ from urllib.parse import quote
 
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import RefusedError
-from matchengine.flows.candle_file import read_candles
-from matchengine.flows.candle_flow import FollowedCandles
-from matchengine.flows.contract_flow import FollowedContract
-from matchengine.flows.contract_index import ContractIndex, Pin
-from matchengine.flows.events import OnEvent, VenueEvent
-from matchengine.flows.file_dates import share_calendars
-from matchengine.flows.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
-from matchengine.flows.market_access import ClusterAccess, MarketAccess
-from matchengine.flows.past import found_in_the_past
-from matchengine.flows.price_mover import PriceMover
-from matchengine.flows.recording import read_recorded_flow
 from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
 from matchengine.up.directory import VenueAddresses
+from matchengine.up.flows.candle_file import read_candles
+from matchengine.up.flows.candle_flow import FollowedCandles
+from matchengine.up.flows.contract_flow import FollowedContract
+from matchengine.up.flows.contract_index import ContractIndex, Pin
+from matchengine.up.flows.events import OnEvent, VenueEvent
+from matchengine.up.flows.file_dates import share_calendars
+from matchengine.up.flows.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
+from matchengine.up.flows.market_access import ClusterAccess, MarketAccess
+from matchengine.up.flows.past import found_in_the_past
+from matchengine.up.flows.price_mover import PriceMover
+from matchengine.up.flows.recording import read_recorded_flow
 from matchengine.up.key_tables import write_key_tables
 from matchengine.up.network import prepare_certificate
 from matchengine.up.secret_files import protect_secrets
+from matchengine.up.venue_file.contest import contest_warnings
+from matchengine.up.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
+from matchengine.up.venue_file.plan import apply, keys_of, plan
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
-from matchengine.venue_file.contest import contest_warnings
-from matchengine.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
-from matchengine.venue_file.plan import apply, keys_of, plan
 
 
 class DeclaredVenue:

@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from typing import Final, Literal, TypeAlias
 
+from matchengine.up.venue_file.reading import EXAMPLES
 from matchengine.util.durable_files import make_directory, replace_file
-from matchengine.venue_file.reading import EXAMPLES
 
 #: Not in the directory of `venue.toml`: a file that is written later would inherit the example's accounts and keys.
 DEFAULT_VENUE: Final = Path("crypto-data", "venue.toml")

@@ -12,14 +12,14 @@ import msgspec
 
 from matchengine.cluster.local import engine_of
 from matchengine.errors import RefusedError
-from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
+from matchengine.up.flows.events import OnEvent, VenueEvent
 from matchengine.up.ports import gateway_address, node_addresses, require_usable
+from matchengine.up.venue_file.model import UpSettings, VenueFile
 from matchengine.util import system
 from matchengine.util.decoded_types import prepared
 from matchengine.util.durable_files import make_directory, replace_file
-from matchengine.venue_file.model import UpSettings, VenueFile
 
 _POLL_S: Final = 0.1
 OWN_LOCK: Final = "up.lock"

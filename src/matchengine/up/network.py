@@ -15,7 +15,7 @@ import psutil
 
 from matchengine.replication.auth.directory import CERTIFICATE
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.venue_file.model import UpSettings
+from matchengine.up.venue_file.model import UpSettings
 
 _EVERY_INTERFACE: Final = ("0.0.0.0", "[::]")  # noqa: S104 - only recognized here
 _LOOPBACK: Final = ("127.0.0.1", "localhost")

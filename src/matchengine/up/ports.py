@@ -13,8 +13,8 @@ from typing import Final, Literal
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
+from matchengine.up.venue_file.model import UpSettings, VenueFile
 from matchengine.util.bind_errors import reserve, why_unusable
-from matchengine.venue_file.model import UpSettings, VenueFile
 
 _GATEWAYS: Final = {"web": "the web gateway", "fix": "the FIX gateway"}
 

@@ -17,13 +17,13 @@ from typing import Final
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess
 from matchengine.errors import ClusterError, RefusedError
-from matchengine.flows.clock import stored_time_ns
-from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.replication.config import NodeConfig
 from matchengine.up.declared import DeclaredVenue
 from matchengine.up.directory import VenueAddresses, locked, settle_addresses
+from matchengine.up.flows.clock import stored_time_ns
+from matchengine.up.flows.events import OnEvent, VenueEvent
+from matchengine.up.venue_file.model import VenueFile
 from matchengine.util import system
-from matchengine.venue_file.model import VenueFile
 
 #: A child that was killed stays down for up to this time.
 _WATCH_S: Final = 1.0

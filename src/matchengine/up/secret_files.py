@@ -8,7 +8,7 @@ from pathlib import Path
 from matchengine.gateways.web.server.keys import accept_any_mode, is_private
 from matchengine.up.directory import OWN_LOCK
 from matchengine.up.key_tables import OPERATORS_TABLE, TRADERS_TABLE
-from matchengine.venue_file.model import UpSettings
+from matchengine.up.venue_file.model import UpSettings
 
 
 def protect_secrets(settings: UpSettings) -> bool:

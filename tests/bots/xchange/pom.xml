@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names the libraries of Session.java, which Maven copies into build/xchange; see tests/java_libraries.py. -->
+<!-- Names the libraries of Session.java, which Maven copies into build/xchange; see tests/support/java_libraries.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>matchengine</groupId>

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names the libraries of a Kafka broker, which Maven copies into build/kafka; see tests/kafka_broker.py. -->
+<!-- Names the libraries of a Kafka broker, which Maven copies into build/kafka; see tests/support/kafka_broker.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>matchengine</groupId>

@@ -17,14 +17,14 @@ from aged_venues import SMALL_JOURNAL_OPTIONS, age_cluster
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import MatchEngineError
-from matchengine.flows import past
-from matchengine.flows.node_access import OnlyVoter
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.keys import KeyFile, issue_key
 from matchengine.gateways.web.server.outcome import failure_of
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.serving import listen, serving
 from matchengine.testing import Venue
+from matchengine.up.flows import past
+from matchengine.up.flows.node_access import OnlyVoter
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 from signed_requests import Request, rest_request, signed_params

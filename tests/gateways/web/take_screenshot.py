@@ -18,7 +18,7 @@ from pathlib import Path
 from page_browser import chromium, has, log_in, open_browser
 from running_gateway import ENVIRONMENT
 
-from matchengine.venue_file.reading import EXAMPLES
+from matchengine.up.venue_file.reading import EXAMPLES
 
 PICTURE = Path(__file__).resolve().parents[3] / "docs/guides/page.png"
 

@@ -140,7 +140,7 @@ def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
 def test_the_pods_live_through_the_manual(steps, engine, tmp_path, capfd):
     script = ROOT / "tests/integration/kubernetes/scenario.py"
     with postgres_server() as server:
-        place = ["env", f"--chdir={tmp_path}", f"PYTHONPATH={ROOT}:{ROOT / 'tests'}"]
+        place = ["env", f"--chdir={tmp_path}", f"PYTHONPATH={ROOT}:{ROOT / 'tests/support'}"]
         code = run_inside([*place, sys.executable, str(script), steps, engine, server.new_database()])
     logs = (f"\n--- {log.name}\n{log.read_text()[-1500:]}" for log in tmp_path.glob("*.log"))
     # The traceback comes first, so that it survives when a report is cut.

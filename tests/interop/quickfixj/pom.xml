@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names the libraries of Trader.java, which Maven copies into build/quickfixj; see tests/quickfixj.py. -->
+<!-- Names the libraries of Trader.java, which Maven copies into build/quickfixj; see tests/support/quickfixj.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>matchengine</groupId>

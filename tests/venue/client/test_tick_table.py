@@ -7,10 +7,10 @@ from itertools import count
 import pytest
 
 from matchengine import BUY, IOC
-from matchengine.flows.order_rules import OrderRules
 from matchengine.gateways.web.spot import filters
 from matchengine.testing import Venue
-from matchengine.traders.market import order_grid
+from matchengine.up.flows.order_rules import OrderRules
+from matchengine.up.traders.market import order_grid
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_checks import broken_rule
 from matchengine.venue.client.tick_table import TickTable

@@ -23,7 +23,7 @@ from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.replication.client.server_role import MemberRole, role_of
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerLevels, LedgerVerdict, levels_of
 from matchengine.tools.demo.screen import LADDER_LEVELS, Picture, Screen
-from matchengine.traders.market import CASH, SYMBOL, list_with_assets
+from matchengine.up.traders.market import CASH, SYMBOL, list_with_assets
 from matchengine.util.extras import MissingExtraError, needs_extra
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings

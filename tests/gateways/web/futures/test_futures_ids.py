@@ -6,8 +6,8 @@ import json
 import pytest
 from futures_callers import Bot
 
-from matchengine.drill.market import read_journal
-from matchengine.embedded.faults.traffic import number_in
+from matchengine.bot_testing.drill.market import read_journal
+from matchengine.bot_testing.embedded.faults.traffic import number_in
 from matchengine.testing import Venue
 from matchengine.venue.client.reader import ExchangeReader
 

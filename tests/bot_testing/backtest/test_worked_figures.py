@@ -1,0 +1,229 @@
+"""Each figure of the report, in examples that can be followed with a pencil.  They need no venue."""
+
+import math
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+
+import pytest
+
+from matchengine.bot_testing.backtest.account_history import Change, MarketTerms, contract_changes, wallet_changes
+from matchengine.bot_testing.backtest.confinement import Connections
+from matchengine.bot_testing.backtest.inputs import Inputs
+from matchengine.bot_testing.backtest.price_history import PriceHistory
+from matchengine.bot_testing.backtest.report import Report
+from matchengine.bot_testing.backtest.report_data import as_json
+from matchengine.bot_testing.backtest.results import Conduct, RunRecord, results_of
+from matchengine.bot_testing.backtest.times import as_ms
+from matchengine.bot_testing.embedded.records import Fill, FuturesFill
+from matchengine.up.flows.candle_file import CandleFile, FileCandle
+from matchengine.up.flows.candle_flow import PlayedCandles
+from matchengine.v1 import exchange_pb2 as pb
+
+ONE = Decimal(1)
+
+
+def at(day):
+    """April begins with day 4."""
+    return datetime(2024, 3, 28, tzinfo=UTC) + timedelta(days=day)
+
+
+def market(name, *closes, coin=None):
+    """A contract, or the pair of a coin.  It begins at 100, and has a close for each day."""
+    candles = [FileCandle(as_ms(at(day)), *[close] * 4, 1) for day, close in enumerate(closes)]
+    played = PlayedCandles(CandleFile("1d", candles), 0, ONE, ONE, closes[-1])
+    return PriceHistory(MarketTerms(name, name, coin or name, "USDT", Decimal(100), ONE, ONE), played)
+
+
+def fill(day, name, bought, price, fee=0, is_liquidation=False):
+    side = pb.SIDE_BUY if bought > 0 else pb.SIDE_SELL
+    amounts = map(Decimal, (price, abs(bought), fee))
+    return FuturesFill(name, side, *amounts, "USDT", False, as_ms(at(day)), "", at(day), "BOTH", 0, is_liquidation)
+
+
+def payment(day, name, amount, cause):
+    return Change(at(day), "USDT", Decimal(amount), cause, name, "BOTH")
+
+
+def run(markets, fills, changes=()):
+    """The results of an account that begins with 1,000 USDT."""
+    changes = [*contract_changes([each.market for each in markets], fills), *changes]
+    record = RunRecord(
+        began=at(0),
+        ended=at(len(markets[0].played.file.candles)),
+        prices={each.market.name: each for each in markets},
+        funds={"USDT": Decimal(1000)},
+        changes=sorted(changes, key=lambda change: change.time),
+        fills=fills,
+    )
+    return results_of(record, "the end", Conduct(Connections(), [], [], 0))
+
+
+def shown(results):
+    return as_json(Report(results, [], Inputs("1.0", "python bot.py", 1, 0, None, [])))
+
+
+# --- the equity --------------------------------------------------------------------------
+
+
+@pytest.fixture
+def held():
+    """All funds are in A, so the equity is ten times its price.
+
+    The days return +100 %, -25 %, 0, +100 %, and in April -20 %, 0, +25 %, +20 %.
+    """
+    markets = [market("A", 200, 150, 150, 300, 240, 240, 300, 360), market("B", *[50] * 8)]
+    return shown(run(markets, [fill(0, "A", 10, 100)]))
+
+
+def test_the_result_includes_the_open_position(held):
+    assert [held[key] for key in ("initial_equity", "final_equity", "profit", "return")] == [
+        "1000",
+        "3600",
+        "2600",
+        "2.6",
+    ]
+
+
+def test_buy_and_hold_splits_the_funds_equally(held):
+    assert held["buy_and_hold"] == {"final_equity": str(5 * 360 + 5 * 50), "profit": "1050", "return": "1.05"}
+
+
+def test_the_drawdown_is_the_largest_share_of_a_peak(held):
+    """The later fall from 3,000 to 2,400 is more money, but only a fifth."""
+    assert held["largest_drawdown"] == {
+        "fraction": "0.25",
+        "peak_time": at(1).isoformat(),
+        "peak_equity": "2000",
+        "trough_time": at(2).isoformat(),
+        "trough_equity": "1500",
+    }
+
+
+def test_a_months_return_is_a_share_of_its_own_start(held):
+    months = {name: (month["profit"], month["return"]) for name, month in held["by_month"].items()}
+    assert months == {"2024-03": ("2000", "2"), "2024-04": ("600", "0.2")}
+
+
+def test_the_sharpe_ratio_has_the_deviation_of_a_sample(held):
+    squares = 2 * 0.75**2 + 0.5**2 + 2 * 0.25**2 + 0.45**2 + 0.05**2  # around the mean of 0.25
+    assert float(held["sharpe"]) == pytest.approx(0.25 / math.sqrt(squares / 7) * math.sqrt(365))
+
+
+def test_the_sortino_ratio_spreads_the_losses_over_all_days(held):
+    assert float(held["sortino"]) == pytest.approx(0.25 / math.sqrt((0.25**2 + 0.2**2) / 8) * math.sqrt(365))
+
+
+@pytest.mark.parametrize(("days", "has_ratios"), [(6, False), (7, True)])
+def test_the_ratios_need_a_week(days, has_ratios):
+    report = shown(run([market("A", *[90] * days)], [fill(0, "A", 1, 100)]))
+    assert ("sharpe" in report, "sortino" in report) == (has_ratios, has_ratios)
+
+
+# --- the trades --------------------------------------------------------------------------
+
+
+@pytest.fixture
+def traded():
+    fills = [
+        fill(1, "A", 1, 100, fee=1),
+        fill(1.5, "A", 2, 110, fee=2),
+        fill(3, "A", -2, 130, fee=2),  # 260 - 210, less fees of 4 and two thirds of the funding: 42
+        fill(3.5, "A", -1, 100, fee=1),  # 100 - 110, less fees of 2 and a third of the funding: -14
+        fill(4.5, "B", -1, 100),
+        fill(5.5, "B", 1, 94),  # 6, and a funding of 1: 7
+        fill(6, "B", 1, 100),
+        fill(6.5, "B", -1, 100),  # 0, which is no win
+        fill(7, "B", 1, 80, fee=1),  # still open at 100: 19
+    ]
+    fundings = [payment(2, "A", -6, "funding"), payment(5, "B", 1, "funding")]
+    return run([market("A", *[100] * 8), market("B", *[100] * 8)], fills, fundings)
+
+
+def test_a_trade_has_the_oldest_entries_with_their_fees_and_funding(traded):
+    rows = [
+        (each.side, each.entry_price, each.exit_price, each.fees, each.funding, each.profit)
+        for each in traded.closed_trades + traded.open_trades
+    ]
+    assert rows == [
+        ("long", 105, 130, 4, -4, 42),
+        ("long", 110, 100, 2, -2, -14),
+        ("short", 100, 94, 0, 1, 7),
+        ("long", 100, 100, 0, 0, 0),
+        ("long", 80, 100, 1, 0, 19),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("key", "expected"),
+    [
+        ("fills", 9),
+        ("closed_trades", 4),
+        ("win_rate", 2 / 4),
+        ("profit_factor", (42 + 7) / 14),
+        ("time_in_market", (2.5 + 1 + 0.5 + 1) / 8),
+        ("fees", 7),
+        ("funding", -5),
+        ("profit", 42 - 14 + 7 + 19),
+    ],
+)
+def test_a_figure_of_the_trades(traded, key, expected):
+    assert float(shown(traded)[key]) == expected
+
+
+def test_markets_and_months_include_open_trades_but_count_only_closed_ones(traded):
+    parts = [(part.name, part.profit, part.closed_trades) for part in traded.by_market + traded.by_month]
+    assert parts == [("A", 28, 2), ("B", 26, 2), ("2024-03", 28, 2), ("2024-04", 26, 2)]
+
+
+def test_a_fee_in_the_coin_has_the_price_of_its_fill():
+    bought = Fill("AUSDT", pb.SIDE_BUY, Decimal(90), Decimal(10), ONE, "A", False, 1, "", at(0))
+    paid = [Change(at(0), "A", Decimal(9)), Change(at(0), "USDT", Decimal(-900))]
+    results = run([market("AUSDT", 120, coin="A")], [bought], paid)
+    assert (results.fees, results.turnover) == (90, [900])
+    assert [(each.quantity, each.profit) for each in results.positions] == [(9, 9 * 120 - 900)]
+
+
+# --- a cost belongs to the position that has caused it -----------------------------------
+
+
+def test_a_liquidation_costs_neither_another_market_nor_the_next_position():
+    fills = [fill(0, "A", 1, 100), fill(0, "B", 1, 100), fill(1, "B", -1, 90, is_liquidation=True), fill(1, "B", 1, 90)]
+    results = run([market("A", 100, 102), market("B", 90, 90)], fills, [payment(1, "B", -5, "liquidation")])
+    assert [(each.market, each.profit) for each in results.closed_trades] == [("B", -15)]
+    assert [(each.market, each.profit) for each in results.open_trades] == [("A", 2), ("B", 0)]
+    assert (shown(results)["liquidations"], shown(results)["liquidation_fees"]) == (1, "5")
+
+
+def test_a_position_pays_the_funding_of_its_first_instant():
+    fills = [fill(0, "A", 1, 100), fill(1, "B", 1, 100)]
+    results = run([market("A", 100, 100), market("B", 100, 100)], fills, [payment(1, "B", -3, "funding")])
+    assert [(each.market, each.funding) for each in results.open_trades] == [("A", 0), ("B", -3)]
+
+
+def closing(symbol, quantity="1", index=1, liquidation=True, isolated=False):
+    futures = pb.FuturesReport(liquidation=liquidation, isolated=isolated)
+    return pb.Report(exec_type="F", symbol=symbol, last_px="100", last_qty=quantity, index=index, futures=futures)
+
+
+def cleared(amount):
+    return pb.Report(exec_type="M", futures=pb.FuturesReport(event=pb.FUTURES_EVENT_INSURANCE_CLEAR, amount=amount))
+
+
+CLEARANCES = {
+    "two isolated": (
+        [closing("A", isolated=True), cleared("-1"), closing("B", isolated=True), cleared("-7")],
+        "A-1 B-7",
+    ),
+    "cross, by notional": ([closing("A"), closing("B", "2"), cleared("-1.00")], "A-0.33 B-0.67"),
+    "after a free isolated one": ([closing("A", isolated=True), closing("B"), cleared("-7")], "B-7"),
+    "after a free cross one": ([closing("A"), closing("B", index=2), cleared("-7")], "B-7"),
+    "a deficit of the bot's own order": (
+        [closing("A", liquidation=False), closing("B", liquidation=False), cleared("2")],
+        "B+2",
+    ),
+}
+
+
+@pytest.mark.parametrize(("reports", "expected"), CLEARANCES.values(), ids=CLEARANCES)
+def test_a_clearance_belongs_to_the_positions_that_were_closed_just_before(reports, expected):
+    assert [f"{each.contract}{each.amount:+}" for each in wallet_changes(reports)] == expected.split()

@@ -1,0 +1,111 @@
+"""Every Python child of a bot has the guard or does not start, and every kind of Python socket is guarded."""
+
+import subprocess
+import sys
+
+import pytest
+
+from matchengine.bot_testing.bot_start.inside.destinations import proxied_host
+from matchengine.bot_testing.bot_start.preparation import prepare_bot
+
+PRELUDE = """
+import multiprocessing.util, os, subprocess, sys
+CHILD = [sys.executable, "-c", "import sys; print('matchengine_inside.guard' in sys.modules)"]
+def spawn(words):
+    os.waitpid(multiprocessing.util.spawnv_passfds(os.fsencode(words[0]), words, []), 0)
+"""
+
+
+@pytest.fixture(params=[False, True], ids=["backtest", "drill"])
+def bot(request, tmp_path):
+    return prepare_bot(tmp_path, url="http://127.0.0.1:8080", only_binance=request.param)
+
+
+def run(bot, text, directory=None):
+    command = [sys.executable, "-c", PRELUDE + text]
+    return subprocess.run(command, env=bot.environment, cwd=directory, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        "os.environ['PYTHONPATH'] = '.'; spawn(CHILD)",
+        "os.environ.clear(); spawn(CHILD)",
+        "subprocess.run(CHILD, env={})",
+        "os.waitpid(os.posix_spawn(CHILD[0], CHILD, {b'PYTHONPATH': b'.'}), 0)",
+        "os.execve(CHILD[0], CHILD, {})",
+    ],
+)
+def test_a_child_has_the_guard_in_any_environment(bot, start):
+    ended = run(bot, start)
+    assert ended.stdout == "True\n", ended.stderr
+
+
+def test_a_child_keeps_the_path_that_the_bot_gives_it(bot, tmp_path):
+    (tmp_path / "own.py").write_text("print('found')")
+    text = f"os.environ['PYTHONPATH'] = {str(tmp_path)!r}; spawn([sys.executable, '-m', 'own'])"
+    assert run(bot, text).stdout == "found\n"
+
+
+@pytest.mark.parametrize("start", ["spawn", "subprocess.run"])
+def test_a_child_that_would_ignore_the_guard_does_not_start(bot, start):
+    ended = run(bot, f"CHILD.insert(1, '-E'); {start}(CHILD)")
+    assert not ended.stdout
+    assert "matchengine blocked the unguarded program python" in ended.stderr
+
+
+@pytest.mark.parametrize(
+    ("start", "outcome"),
+    [
+        ("os.waitstatus_to_exitcode(os.system('touch ran'))", "127"),
+        ("os.waitstatus_to_exitcode(os.popen('touch ran').close())", "127"),
+        ("subprocess.call(args=['touch ran'], shell=True, executable='bash')", "127"),
+        ("subprocess.call('exit 127; touch ran', shell=True)", "127"),
+        ("subprocess.call(['touch', 'ran'])", "missing"),
+        ("os.execvp('touch', ['touch', 'ran'])", "missing"),
+    ],
+)
+def test_a_refused_program_fails_like_a_missing_one(tmp_path, start, outcome):
+    bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080")
+    ended = run(bot, f"try: print({start})\nexcept FileNotFoundError: print('missing')", tmp_path)
+    assert ended.stdout.strip() == outcome, ended.stderr
+    assert not (tmp_path / "ran").exists()
+    assert bot.blocked()[0].endswith((" touch", " exit"))
+
+
+def test_the_program_of_a_library_is_told_from_the_bots_own(tmp_path):
+    (tmp_path / "site-packages").mkdir()
+    (tmp_path / "site-packages" / "library.py").write_text("import os; os.popen('lscpu').close()")
+    bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080")
+    run(bot, "sys.path.append('site-packages'); import library; os.popen('lscpu').close()", tmp_path)
+    assert bot.blocked() == ["the shell command lscpu (for a library)", "the shell command lscpu"]
+
+
+@pytest.mark.parametrize(
+    ("data", "host"),
+    [
+        (b"GET http://user@binance.com/path HTTP/1.1\r\n", "binance.com"),
+        (b"GET http://binance.com/" + b"long" * 2000 + b" HTTP/1.1\r\n", "binance.com"),
+        (b"CONNECT [::1]:443 HTTP/1.0\r\n", "[::1]"),
+        (b"BOUGHT https://binance.com/trade", ""),
+        (b"SOLD https://binance.com/trade at 7\r\n", ""),
+        (b"CONNECT failed", ""),
+    ],
+    ids=range(6),
+)
+def test_only_a_request_line_asks_a_proxy(data, host):
+    assert proxied_host(data) == host
+
+
+def test_a_socket_of_gevent_sends_nothing_to_a_proxy(bot):
+    run(bot, r"import gevent.socket as g; ends = g.socketpair(); ends[0].send(b'CONNECT binance.com:443 HTTP/1.1\r\n')")
+    assert bot.blocked() == ["binance.com through a proxy"]
+
+
+def test_a_drill_warns_of_what_it_cannot_guard_and_continues(tmp_path):
+    (tmp_path / "nautilus_trader.py").touch()
+    bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", only_binance=True)
+    client, shell, end = run(bot, "import nautilus_trader; os.system('echo end >&2')", tmp_path).stderr.splitlines()
+    assert "NautilusTrader connects in compiled code" in client
+    assert "the shell command echo, which can reach the real Binance" in shell
+    assert end == "end"

@@ -1,7 +1,0 @@
-"""Apache Kafka, which tests start as a broker."""
-
-from __future__ import annotations
-
-from pathlib import Path
-
-KAFKA = Path(__file__).resolve().parent / "export" / "kafka"
