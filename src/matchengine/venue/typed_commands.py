@@ -76,6 +76,17 @@ _UNKNOWN_CONDITION: Final = 2**31
 #: For a client id that is not valid, and a symbol that is not listed: with 0, the command would accept any.
 _NO_NAME, _NO_INSTRUMENT = 2**64 - 1, 2**32 - 1
 
+#: Protobuf's enums are open, so a client can send any number.  These are the largest that the record's fields hold:
+#: a byte for the side, four bits for the order type, and three bits for the self-trade prevention.
+_MAX_SIDE: Final = 0xFF
+_MAX_ORD_TYPE: Final = 0b1111
+_MAX_SELF_TRADE: Final = 0b111
+#: In ticks; the record has a signed field of 32 bits.
+_MAX_PEG_OFFSET: Final = 2**31 - 1
+#: Values that fit the record, and that the engine rejects.
+_UNKNOWN_TIME_IN_FORCE: Final = 0b1111
+_UNKNOWN_PEG: Final = 0xFF
+
 #: For percentages with up to two decimals.
 _PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
 #: The engine rejects this kind of stop price with INVALID_STOP_PRICE, which a record cannot have in ``invalid``.
@@ -192,13 +203,25 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
             attributes, invalid = _attributes(order, batch, invalid)
         else:
             invalid = Reason.UNKNOWN_COMMAND
-    side, name = _small(order.side, 255), batch.new_name(account, order.cl_ord_id, order.text_id)
-    kind, time_in_force = _small(ord_type, 15), _TIMES_IN_FORCE.get(order.time_in_force, 15)
+    side = order.side
     self_trade = order.self_trade
-    flags = _POST_ONLY * order.post_only | (self_trade and _small(self_trade, 7)) * _SELF_TRADE
-    # By position, because keywords take measurably longer.
+    flags = _POST_ONLY if order.post_only else 0
+    if self_trade:
+        flags |= _SELF_TRADE * _fitted(self_trade, _MAX_SELF_TRADE)
+    # Every order passes here, so two calls of _fitted are written out.
     return CommandRecord(
-        _NEW, side, kind, time_in_force, flags, instrument, account, invalid, name, 0, price, quantity, attributes
+        _NEW,
+        side=side if 0 <= side <= _MAX_SIDE else 0,
+        ord_type=ord_type if 0 <= ord_type <= _MAX_ORD_TYPE else 0,
+        time_in_force=_TIMES_IN_FORCE.get(order.time_in_force, _UNKNOWN_TIME_IN_FORCE),
+        flags=flags,
+        instrument=instrument,
+        account=account,
+        invalid=invalid,
+        cl_ord_id=batch.new_name(account, order.cl_ord_id, order.text_id),
+        price=price,
+        quantity=quantity,
+        attributes=attributes,
     )
 
 
@@ -268,8 +291,8 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
 
 
 def _peg(order: pb.NewOrder) -> int:
-    """The peg of the record; 255, which the engine rejects, for an unknown one."""
-    return order.peg + FLOATING * order.floating if 0 <= order.peg < FLOATING else 255
+    """The peg of the record, which also says whether the order floats."""
+    return order.peg + FLOATING * order.floating if 0 <= order.peg < FLOATING else _UNKNOWN_PEG
 
 
 def _peg_offset(instrument: Instrument, text: str) -> tuple[int, Reason]:
@@ -277,7 +300,7 @@ def _peg_offset(instrument: Instrument, text: str) -> tuple[int, Reason]:
     ticks, reason = parse_price(instrument, text.removeprefix("-"))
     if reason is Reason.PRICE_ZERO:
         return 0, Reason.NONE
-    if ticks >= 2**31:
+    if ticks > _MAX_PEG_OFFSET:
         return 0, Reason.PRICE_OVERFLOW
     return -ticks if text.startswith("-") else ticks, reason
 
@@ -296,9 +319,13 @@ def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
         invalid = Reason.UNKNOWN_COMMAND
     elif request.HasField("after"):
         timer = Attributes(expire_time=request.after)
-    side = _small(request.side, 255)
     return CommandRecord(
-        CommandType.CANCEL_ALL, side, instrument=number, account=command.account, invalid=invalid, attributes=timer
+        CommandType.CANCEL_ALL,
+        side=_fitted(request.side, _MAX_SIDE),
+        instrument=number,
+        account=command.account,
+        invalid=invalid,
+        attributes=timer,
     )
 
 
@@ -340,7 +367,7 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
         | OrderFlag.KEEP_PRICE * keeps_price
         | OrderFlag.KEEP_QUANTITY * keeps_quantity
         | _POST_ONLY * change.post_only
-        | _SELF_TRADE * _small(change.self_trade, 7)
+        | _SELF_TRADE * _fitted(change.self_trade, _MAX_SELF_TRADE)
     )
     return CommandRecord(
         _REPLACE,
@@ -448,8 +475,8 @@ _COMMANDS: Final[dict[str | None, Callable[[pb.Command, _Batch], CommandRecord]]
 }
 
 
-def _small(value: int, limit: int) -> int:
-    """The value of an open protobuf enum, or 0 if the record's field cannot hold it; the engine rejects 0."""
+def _fitted(value: int, limit: int) -> int:
+    """The value of an open protobuf enum, or 0 if the record's field cannot hold it."""
     return value if 0 <= value <= limit else 0
 
 
