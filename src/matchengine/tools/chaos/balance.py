@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
+from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
@@ -47,6 +49,27 @@ class Conservation(msgspec.Struct, frozen=True):
         return self.bought == self.sold and not (self.lost or self.doubled or self.unbalanced)
 
 
+class _Verdict(StrEnum):
+    """The kinds of problems, which :class:`Conservation` explains."""
+
+    LOST = "lost"
+    DOUBLED = "doubled"
+    UNBALANCED = "unbalanced"
+
+
+class _Problem(NamedTuple):
+    verdict: _Verdict
+    detail: str
+
+
+class _Fill(NamedTuple):
+    """One side of a trade."""
+
+    side: int
+    price: int
+    quantity: int
+
+
 class _Order(msgspec.Struct):
     symbol: str
     account: int
@@ -82,8 +105,8 @@ def balance(
         ledger.take(symbol, answer)
     other_orders = {report.order_id for report in of_others if 0 < report.order_id < next_order_id}
     other_trades = {report.trade_id for report in of_others if 0 < report.trade_id < next_trade_id}
-    ledger.check_numbers("order", next_order_id, len(other_orders))
-    ledger.check_numbers("trade", next_trade_id, len(other_trades))
+    ledger.check_order_ids(next_order_id, len(other_orders))
+    ledger.check_trade_ids(next_trade_id, len(other_trades))
     return ledger.judge(open_orders)
 
 
@@ -114,7 +137,7 @@ class _Ledger:
         self, unknown: Collection[str], one_sided: Collection[str], lapsed: Collection[tuple[str, int]]
     ) -> None:
         self._orders: dict[int, _Order] = {}
-        self._trades: dict[int, list[tuple[int, int, int]]] = {}
+        self._trades: dict[int, list[_Fill]] = {}
         self._sums = Counter[int]()
         self._unknown = unknown
         #: The instruments in which an answer may have only one side of a trade.
@@ -122,7 +145,7 @@ class _Ledger:
         #: By instrument and account, where all orders may have been cancelled in the end.
         self._lapsed = lapsed
         self._unknown_orders = 0
-        self._problems: list[str] = []
+        self._problems: list[_Problem] = []
 
     def unanswered(self, call: Submit) -> None:
         """Note a batch that may or may not have been executed."""
@@ -135,14 +158,14 @@ class _Ledger:
             if exec_type == ExecType.NEW:
                 self._open(symbol, order_id, _Order(symbol, report.account, report.leaves_qty, report.leaves_qty))
             elif exec_type == ExecType.TRADE and symbol not in self._one_sided:
-                self._trades.setdefault(trade_id, []).append((report.side, report.last_px, report.last_qty))
+                self._trades.setdefault(trade_id, []).append(_Fill(report.side, report.last_px, report.last_qty))
                 self._sums[report.side] += report.last_qty
             if exec_type in (ExecType.TRADE, ExecType.REPLACED, ExecType.RESTATED, ExecType.CANCELED):
                 self._change(exec_type, order_id, report.leaves_qty, report.last_qty)
 
     def _open(self, symbol: str, order_id: int, order: _Order) -> None:
         if order_id in self._orders:
-            self._problems.append(f"doubled: order {order_id} of {symbol} was opened twice")
+            self._note(_Verdict.DOUBLED, f"order {order_id} of {symbol} was opened twice")
         self._orders[order_id] = order
 
     def _change(self, exec_type: int, order_id: int, leaves: int, last_qty: int) -> None:
@@ -164,41 +187,55 @@ class _Ledger:
         self._check_orders()
         self._check_trades()
         self._check_open(open_orders)
-        words = Counter(problem.partition(":")[0] for problem in self._problems)
+        counts = Counter(problem.verdict for problem in self._problems)
         return Conservation(
-            len(self._orders),
-            len(self._trades),
-            self._sums[Side.BUY],
-            self._sums[Side.SELL],
-            words["lost"],
-            words["doubled"],
-            words["unbalanced"],
-            len(self._unknown),
-            tuple(self._problems),
+            orders=len(self._orders),
+            trades=len(self._trades),
+            bought=self._sums[Side.BUY],
+            sold=self._sums[Side.SELL],
+            lost=counts[_Verdict.LOST],
+            doubled=counts[_Verdict.DOUBLED],
+            unbalanced=counts[_Verdict.UNBALANCED],
+            unknown_instruments=len(self._unknown),
+            problems=tuple(f"{problem.verdict}: {problem.detail}" for problem in self._problems),
         )
 
-    def check_numbers(self, what: str, following: int, used_by_others: int) -> None:
-        """The numbers of orders or of trades have no gaps, so an unreported one belongs to an unrequested execution."""
-        seen = self._orders if what == "order" else self._trades
-        beyond = [number for number in seen if number >= following]
-        self._problems += [f"lost: {what} {number}, the next number is {following}" for number in beyond]
-        unreported = following - 1 - len(seen) + len(beyond) - used_by_others
-        allowed = self._unknown_orders if what == "order" else unreported * bool(self._unknown)
-        surplus = max(0, unreported - allowed)
-        self._problems += [f"doubled: one of {unreported} {what}s that were never reported"] * surplus
+    def check_order_ids(self, next_id: int, used_by_others: int) -> None:
+        """Each new order of an unanswered batch may have used an id that no report shows."""
+        self._check_ids("order", self._orders, next_id, used_by_others, max_unreported=self._unknown_orders)
+
+    def check_trade_ids(self, next_id: int, used_by_others: int) -> None:
+        """An instrument with unknown events may have used any number of ids that no report shows."""
+        max_unreported = next_id if self._unknown else 0
+        self._check_ids("trade", self._trades, next_id, used_by_others, max_unreported=max_unreported)
+
+    def _check_ids(
+        self, noun: str, reported: Collection[int], next_id: int, used_by_others: int, *, max_unreported: int
+    ) -> None:
+        """Ids have no gaps, so an unreported id belongs to an execution that nobody has requested."""
+        unissued = [number for number in reported if number >= next_id]
+        for number in unissued:
+            self._note(_Verdict.LOST, f"{noun} {number}, the next number is {next_id}")
+        unreported = next_id - 1 - len(reported) + len(unissued) - used_by_others
+        for _ in range(unreported - max_unreported):
+            self._note(_Verdict.DOUBLED, f"one of {unreported} {noun}s that were never reported")
+
+    def _note(self, verdict: _Verdict, detail: str) -> None:
+        self._problems.append(_Problem(verdict, detail))
 
     def _check_orders(self) -> None:
         for number, order in self._orders.items():
             parts = (order.filled, order.cancelled, order.leaves)
             if order.symbol not in self._unknown and order.quantity != sum(parts):
-                self._problems.append(f"unbalanced: order {number} of {order.quantity} has parts {parts}")
+                self._note(_Verdict.UNBALANCED, f"order {number} of {order.quantity} has parts {parts}")
 
     def _check_trades(self) -> None:
-        for number, sides in self._trades.items():
-            amounts = {(price, quantity) for _, price, quantity in sides}
-            if sorted(side for side, _, _ in sides) != [Side.BUY, Side.SELL] or len(amounts) != 1:
-                word = "doubled" if len(sides) > 2 else "unbalanced"
-                self._problems.append(f"{word}: trade {number} has the sides {sides}")
+        for number, fills in self._trades.items():
+            has_both_sides = sorted(fill.side for fill in fills) == [Side.BUY, Side.SELL]
+            has_equal_terms = len({(fill.price, fill.quantity) for fill in fills}) == 1
+            if not (has_both_sides and has_equal_terms):
+                verdict = _Verdict.DOUBLED if len(fills) > 2 else _Verdict.UNBALANCED
+                self._note(verdict, f"trade {number} has the sides {[tuple(fill) for fill in fills]}")
 
     def _check_open(self, open_orders: Iterable[OrderLeft]) -> None:
         """Every order is open with the quantity that the acknowledgements leave."""
@@ -208,5 +245,5 @@ class _Ledger:
         for number in sorted((ours.keys() | there.keys()) - lapsed):
             promised, found = ours.get(number, 0), there.get(number, 0)
             if promised != found:
-                word = "lost" if promised > found else "doubled"
-                self._problems.append(f"{word}: of order {number}, {promised} are acknowledged and {found} found")
+                verdict = _Verdict.LOST if promised > found else _Verdict.DOUBLED
+                self._note(verdict, f"of order {number}, {promised} are acknowledged and {found} found")
