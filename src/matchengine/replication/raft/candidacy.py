@@ -1,6 +1,7 @@
-"""Standing for election (section 5.2): first a pre-vote, which changes no term (thesis section 9.6), then the vote.
+"""The candidate's side of an election (section 5.2): first a pre-vote (thesis section 9.6), then the vote.
 
-The pre-vote keeps a server that was cut off from the others from deposing a healthy leader when it comes back.
+A partitioned server that kept incrementing its term would depose a healthy leader when it rejoins.  So a server first
+asks whether it could win, in a pre-vote that changes no term.
 """
 
 from __future__ import annotations
@@ -24,32 +25,33 @@ class Candidacy:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        #: What the voters were asked last.  Answers to anything else come from an earlier attempt and do not count.
+        #: The latest request to the voters.  Responses to other requests belong to an earlier attempt and do not count.
         self._request: RequestPreVote | RequestVote | None = None
         self._granted: set[ServerId] = set()
-        #: The write that makes our own vote durable.
+        #: The number of the write that makes our own vote durable.
         self._vote_write = 0
-        #: When that was done and the requests were sent, for the pace.
+        #: The tick at which our vote became durable and the requests went out; ``Pace`` times the votes from here.
         self._asked_at = 0
 
     def timer_fired(self) -> None:
-        """No leader was heard for a timeout, or the last vote was not won in time: start over."""
+        """Handle an election timeout: no leader was heard, or the last election was not won in time."""
         core = self._core
         if core.role is Role.CANDIDATE:
             core.tell(f"the election of term {core.term} was not won within {core.ms(core.timeout)} ms")
-            # Only failed votes widen the timeouts.  A pre-vote needs no write, and fails if the others hear a leader.
+            # Only failed elections widen the timeouts.  A failed pre-vote is no sign of slow disks: it needs no write,
+            # and fails whenever the other servers still hear a leader.
             core.pace.election_failed()
         elif core.role is Role.FOLLOWER and (core.leader_id or self.is_electable):
-            core.tell(self._alarm())  # only once: the next time it is a candidate, or knows no leader
+            core.tell(self._alarm())  # logged once: afterwards it is a pre-candidate or knows no leader
         core.set_leader("")  # clients must not be sent to a leader that does not answer
         if self.is_electable:
             self._begin_pre_vote()
         else:
-            # It may stand next time, as a voter or with a disk that works again.
+            # By the next timeout this server may have become a voter, or its disk may have recovered.
             core.restart_timer()
 
     def _alarm(self) -> str:
-        """Why a follower's timer has fired, and what it does about it."""
+        """The log message that says why a follower's election timer fired, and what the follower does next."""
         core = self._core
         leader = core.leader_id
         why = (
@@ -64,7 +66,7 @@ class Candidacy:
     @property
     def is_electable(self) -> bool:
         """Whether this server may lead and its disk works."""
-        # With a hanging disk it could neither record its vote nor, as a leader, count itself for any commit.
+        # With a stalled disk the server could neither persist its vote nor, as leader, count itself towards a commit.
         return self._core.membership.may_stand(self._core.id) and not self._core.write_hangs
 
     # --- pre-vote --------------------------------------------------------------------------
@@ -74,20 +76,20 @@ class Candidacy:
         core.become_pre_candidate()
         request = RequestPreVote(core.term + 1, core.log.last_index, core.log.last_term)
         self._request = request
-        # At once, unlike our own vote: a pre-vote promises nothing, so nothing has to be written for it.
+        # Our own pre-vote counts at once: unlike a vote, it promises nothing and need not be persisted.
         self._granted = {core.id}
         self._send_to_voters(request, 0)
         self._stand_if_encouraged()
 
     def pre_vote_answered(self, peer: ServerId, request: RequestPreVote, response: RequestPreVoteResponse) -> None:
-        """Count a pre-vote.  The answer repeats the proposed term, so only a term above that one is news."""
+        """Count a pre-vote.  The response echoes the proposed term, so only a term above that makes us step down."""
         if response.term > request.term and enter_if_newer(self._core, response.term):
             return
         if response.granted:
             self.pre_vote_granted(peer, request)
 
     def pre_vote_granted(self, peer: ServerId, request: RequestPreVote) -> None:
-        """``peer`` would vote for us, or is too old to know pre-votes."""
+        """Count ``peer`` as granting the pre-vote: it would vote for us, or its version does not support pre-votes."""
         if self._core.role is Role.PRE_CANDIDATE and request is self._request:
             self._granted.add(peer)
             self._stand_if_encouraged()
@@ -108,15 +110,16 @@ class Candidacy:
         request = RequestVote(core.term, core.log.last_index, core.log.last_term, leadership_transfer)
         self._request = request
         self._granted = set()
-        # After a crash this server could otherwise vote for another candidate in a term in which it asked for votes.
+        # The requests wait until our vote is durable.  Otherwise, after a crash, this server could vote for another
+        # candidate in the same term.
         self._vote_write = core.writes.number_of_vote()
         self._send_to_voters(request, self._vote_write)
 
     def written(self, number: int) -> None:
-        """Our own vote counts once it is durable."""
+        """Count our own vote once the write that holds it is durable."""
         if self._core.role is Role.CANDIDATE and number >= self._vote_write:
             if self._core.id not in self._granted:
-                # The requests have waited for this write, so the time that votes take begins here.
+                # The requests were held back for this write, so the votes are timed from now.
                 self._asked_at = self._core.now
             self._granted.add(self._core.id)
 
@@ -132,7 +135,8 @@ class Candidacy:
     @property
     def is_won(self) -> bool:
         """Whether a majority of the voters has voted for us in the current term."""
-        # Of the latest configuration, committed or not (section 6).  Our own vote may not count there.
+        # The quorum is counted in the latest configuration, committed or not (section 6).  If we are not a voter in
+        # that configuration, our own vote does not count.
         return self._core.role is Role.CANDIDATE and is_quorum(self._granted, self._core.membership.voters)
 
     def _send_to_voters(self, request: RequestPreVote | RequestVote, after_write: int) -> None:

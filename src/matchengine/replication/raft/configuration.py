@@ -1,8 +1,9 @@
-"""A configuration as bytes, in the format of HashiCorp Raft.
+"""Encodes and decodes a cluster configuration in the format of HashiCorp Raft.
 
-It is msgpack as go-msgpack writes it: a map with the one key ``Servers``, whose value is an array of maps with their
-keys in alphabetical order.  Strings are of the old raw family only (there is no ``str8``).  In Go a key in the wrong
-case silently gives an empty cluster; here every deviation that could lose a member is an error.
+The format is msgpack as go-msgpack writes it: a map with the one key ``Servers``, whose value is an array of maps with
+their keys in alphabetical order.  Strings use only msgpack's old raw types (there is no ``str8``).  In Go, a key with
+the wrong capitalization silently decodes to an empty cluster; here every deviation that could lose a member is an
+error.
 """
 
 from __future__ import annotations
@@ -13,12 +14,12 @@ from typing import Any
 from matchengine.replication.raft.types import Configuration, Server, Suffrage
 from matchengine.util.chunk_reader import ChunkReader
 
-#: Bounds for decoding: bytes in total, members, and nesting depth of the values of unknown keys.
+#: Limits for decoding: the total size, and the number of members.
 MAX_ENCODED_BYTES = 1024 * 1024
 MAX_SERVERS = 1024
 #: The longest string that the old raw family can encode.
 MAX_TEXT_BYTES = 0xFFFF
-#: Of values that are skipped: malformed bytes must not exhaust the stack.
+#: Nesting limit for skipped values, so that malformed input cannot overflow the stack.
 _MAX_DEPTH = 8
 
 
@@ -30,7 +31,7 @@ def encode_configuration(configuration: Configuration) -> bytes:
     out = bytearray(b"\x81")
     _put_raw(out, b"Servers")
     if not configuration.servers:
-        # A slice without elements is nil in Go, and its codec writes it as such.
+        # In Go a slice that was never filled is nil, and the codec writes nil rather than an empty array.
         out.append(0xC0)
         return bytes(out)
     _put_head(out, len(configuration.servers), 0x90, 0xDC)
@@ -46,7 +47,7 @@ def encode_configuration(configuration: Configuration) -> bytes:
 
 
 def encode_peers(configuration: Configuration) -> bytes:
-    """The addresses of the voters, in the format that HashiCorp Raft had for a membership before its protocol 2.
+    """The voters' addresses, in the legacy ``peers`` format that HashiCorp Raft used before protocol version 2.
 
     Version 1.1.2, over the gRPC transport of its time, reads only this field of a snapshot, and crashes if it is empty.
     """
@@ -132,7 +133,7 @@ class _MsgpackReader(ChunkReader):
             if key in readers:
                 values[key] = readers[key]()
             else:
-                # As Go's codec does, so that later versions can add fields.
+                # Skip unknown keys, as Go's codec does, so that later versions can add fields.
                 self._skip(0)
         for key in readers:
             if key not in values:
@@ -175,7 +176,7 @@ class _MsgpackReader(ChunkReader):
             raise ValueError(f"configuration: byte {lead:#04x} does not begin a msgpack value")
 
     def _skip_many(self, count: int, depth: int) -> None:
-        # A false count costs no more than the bytes that are there: each value takes at least one.
+        # A bogus count cannot make this loop run long: each value consumes at least one byte of the input.
         for _ in range(count):
             self._skip(depth + 1)
 

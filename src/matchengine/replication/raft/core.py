@@ -1,7 +1,7 @@
-"""The state that all roles share: term and vote, log, membership, election timer, and what goes out.
+"""The state that all roles share: term and vote, log, membership, election timer, and pending output.
 
-Rules of this file.  Only ``_adopt`` changes the term, and it only rises.  There is one vote per term.  Both are
-gathered for the disk in the same step, as one record, so that no crash can separate them.
+Rules of this file.  Only ``_adopt`` changes the term, and the term only increases.  There is one vote per term.  Term
+and vote are persisted together as one record, so that no crash can separate them.
 """
 
 from __future__ import annotations
@@ -36,26 +36,26 @@ class Core:
         self.ticks = Ticks.of(config.timing)
         self.log = RaftLog(restored)
         self.membership = Membership(restored)
-        #: What has to be written, and what is durable already.
+        #: Tracks which changes still have to be written to disk, and which are durable.
         self.writes = Writes(self.log)
-        #: What the next ``Ready`` will hold, and messages that wait for a write.
+        #: The contents of the next ``Ready``, and messages that wait for a write.
         self.outbox = Outbox()
         self.term = restored.hard_state.term
         self.voted_for = restored.hard_state.voted_for
         self.role = Role.FOLLOWER
         self.leader_id: ServerId = ""
         self.leader_address = ""
-        #: Who leads the current term, even if this server no longer follows it; ``""`` if it has not heard from it.
+        #: The leader of the current term, even if this server has stopped following it; ``""`` until it is heard.
         self.leader_of_term: ServerId = ""
         #: Whether that leader announces an address but no id.
         self.leader_is_nameless = False
-        #: Time in ticks, when a leader was heard last, and since when the election timer runs.
+        #: In ticks: the current time, the last contact with a leader, and the last reset of the election timer.
         self.now = 0
         self.contact = 0
         self.timer_from = 0
-        #: Requests that no correct cluster sends, for example from a second leader of one term.
+        #: Counts requests that violate the protocol, for example those from a second leader in the same term.
         self.contradictions = 0
-        #: False from a snapshot that the state machine could not make until its next one.
+        #: False after the state machine has failed to take a snapshot, until it succeeds again.
         self.can_snapshot = True
         self._rng = rng
         self._sessions = 0
@@ -64,8 +64,8 @@ class Core:
         self.pace = Pace(config.timing, self._pace_changed)
         self.restart_timer()
         if self.log.last_term > self.term:
-            # A crash came after a snapshot was received and before its term was recorded.  This server has not voted in
-            # that term, so entering it is safe.
+            # The server crashed after it received a snapshot and before it persisted the snapshot's term.  It has not
+            # voted in that term, so entering the term is safe.
             self._adopt(self.log.last_term, "")
 
     # --- term, vote, role ------------------------------------------------------------------
@@ -80,12 +80,12 @@ class Core:
     def follow(self, term: Term, leader_id: ServerId = "", leader_address: str = "") -> None:
         """Become a follower in ``term``, which is not below the current one; ``leader_id`` is ``""`` if unknown."""
         if term > self.term:
-            # The vote is free again: there is one for each term (section 5.2).
+            # A new term clears the vote: a server has one vote per term (section 5.2).
             self._adopt(term, "")
-        # A follower's timer goes on: only a leader that is heard or a vote that is given restarts it (figure 2).
+        # A follower's election timer keeps running: only hearing a leader or granting a vote resets it (figure 2).
         if self.role is not Role.FOLLOWER:
             self.role = Role.FOLLOWER
-            self.restart_timer()  # a leader has none, and a candidate's was drawn from another range
+            self.restart_timer()  # a leader has no timer, and a candidate's timeout comes from another range
         if leader_id:
             self.pace.election_over()
         self.set_leader(leader_id, leader_address)
@@ -108,7 +108,7 @@ class Core:
         self.leader_address = leader_address
 
     def vote(self, candidate: ServerId) -> None:
-        """Give this term's vote."""
+        """Vote for ``candidate`` in the current term."""
         self._adopt(self.term, candidate)
 
     def become_pre_candidate(self) -> None:
@@ -133,23 +133,24 @@ class Core:
     # --- timer -----------------------------------------------------------------------------
 
     def restart_timer(self) -> None:
-        """Begin anew with a random timeout from [t, 2 * t) ticks, so that few servers stand together (section 9.3)."""
+        """Reset the election timer, with a random timeout in [t, 2 * t) ticks to avoid split votes (section 9.3)."""
         self.timer_from = self.now
         self._draw_timeout()
 
     def _draw_timeout(self) -> None:
-        # As in HashiCorp Raft.  An election takes longer than a heartbeat, because votes are written to disk first.
+        # Followers and candidates have separate timeouts, as in HashiCorp Raft.  An election takes longer than a
+        # heartbeat, because votes are persisted first.
         shortest = self.pace.heartbeat_timeout if self.role is Role.FOLLOWER else self.pace.election_timeout
         self.timeout = self._rng.randrange(shortest, 2 * shortest)
 
     def _pace_changed(self, text: str) -> None:
-        """The timeouts have changed; the running one is drawn again."""
+        """Log that the timeouts have changed, and pick a new random timeout for the running election timer."""
         self.tell(text)
         if self.role is not Role.LEADER:
             self._draw_timeout()
 
     def hear(self) -> None:
-        """The leader was heard, or a vote was given: begin the election timeout anew."""
+        """Reset the election timer, after hearing from the leader or granting a vote."""
         self.contact = self.timer_from = self.now
 
     @property
@@ -161,12 +162,12 @@ class Core:
 
     @property
     def write_hangs(self) -> bool:
-        """Whether the disk has finished nothing for longer than an election takes."""
+        """Whether the disk has been stalled for longer than the election timeout."""
         return self.disk_stall > self.pace.election_timeout
 
     @property
     def disk_stall(self) -> int:
-        """For how many ticks the disk has had a write and finished none."""
+        """For how many ticks a write has been pending without any write completing."""
         return self.writes.stalled_for(self.now)
 
     # --- log -------------------------------------------------------------------------------
@@ -179,9 +180,9 @@ class Core:
 
     @property
     def is_flooded(self) -> bool:
-        """Whether the state machine is so far behind that no more entries are accepted from a leader."""
+        """Backpressure: whether the state machine is so far behind that the leader's new entries are refused."""
         log, config = self.log, self.config
-        # A snapshot that is being restored stands for all entries before it.
+        # Entries covered by a snapshot that is being restored count as applied.
         applied = log.snapshot.index if log.restoring and log.snapshot is not None else log.applied
         return log.commit - applied >= config.max_unapplied_entries or log.unapplied_bytes >= config.max_unapplied_bytes
 
@@ -197,20 +198,20 @@ class Core:
         self.log.reset(snapshot)
         self.membership.reset(snapshot.configuration_index, snapshot.configuration)
         self.writes.reset(snapshot)
-        self.outbox.revoke(1)  # no acknowledgement that still waits is true of the new log
+        self.outbox.revoke(1)  # the held acknowledgements are all about the discarded log
         self.outbox.restore = snapshot
 
     # --- output ----------------------------------------------------------------------------
 
     def respond(self, token: int, response: Response, upto: Index = 0) -> None:
-        """Answer a call once everything that the answer claims is durable: term, vote, and the log up to ``upto``."""
+        """Respond once the state that the response relies on is durable: term, vote, and the log up to ``upto``."""
         number = self.writes.number_of_entry(upto)
         if isinstance(response, RequestVoteResponse) and response.granted:
             # Term and vote are one record, so this covers the term as well.
             number = self.writes.number_of_vote()
         elif not isinstance(response, TimeoutNowResponse) and response.term == self.term:
-            # After a crash this server must not take part in an earlier term than one that it has announced.
-            # An answer to a pre-vote with the proposed term does not wait: this server has not entered that term.
+            # Once this server has announced a term, a crash must not take it back to an earlier one.  A pre-vote
+            # response that echoes the proposed term need not wait, because this server has not entered that term.
             number = max(number, self.writes.number_of_term())
         self.outbox.respond(token, response, number, upto)
 

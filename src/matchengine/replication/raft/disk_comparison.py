@@ -1,8 +1,8 @@
-"""Compares a leader's disk with those of the other voters.
+"""Detects a leader whose disk is much slower than the other voters' disks, so that it can step down.
 
-A server applies only what it has on its own disk, so clients wait for the leader's disk even if a majority is quicker.
-Slow writes widen the server's timeouts (``pace.py``), and by those a disk that degrades gradually would never be too
-slow.  So this comparison uses the election timeout of the timing profile, which nothing widens.
+A server applies only entries that are on its own disk, so clients wait for the leader's disk even if a quorum is
+faster.  Slow writes widen the server's timeouts (``pace.py``), so a disk that degrades gradually would never exceed
+them.  This comparison therefore uses the fixed election timeout of the timing profile.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.quorum import is_quorum
 
-#: Every disk has a slow write now and then, which is not worth an election.
+#: How many consecutive writes must be slow.  Every disk has an occasional slow write, which is not worth an election.
 SLOW_WRITES: Final = 3
-#: The others must be this many times as quick, so that leadership never moves around between similar disks.
+#: The other voters must be this many times faster, so that leadership does not flap between similar disks.
 _MARGIN: Final = 2
 
 
 class DiskComparison:
-    """Counts the writes in a row that took longer than an election, while a majority of the others was much quicker."""
+    """Counts consecutive writes that exceeded the election timeout while a quorum of other voters was much faster."""
 
     __slots__ = ("_core", "_slow_writes", "_written_at")
 
@@ -36,7 +36,7 @@ class DiskComparison:
         return self._slow_writes >= SLOW_WRITES
 
     def written(self, took: int, voters: Collection[Progress]) -> None:
-        """A write to the leader's disk has finished after ``took`` ticks; ``voters`` are the other ones."""
+        """Record a write to the leader's disk that took ``took`` ticks; ``voters`` are the other voters."""
         core = self._core
         # Writes that share a sync are reported one by one, and all but the first seem to have taken no time.
         if core.now == self._written_at:
@@ -54,6 +54,6 @@ class DiskComparison:
         return is_quorum(quicker, self._core.membership.voters)
 
     def _is_quicker(self, progress: Progress, took: int) -> bool:
-        # The wait for an acknowledgement includes the link, for which the clients of another leader would wait too.
+        # The wait includes the network's round trip.  That is fair: under another leader, clients would pay it too.
         wait = max(progress.longest_wait, progress.unanswered_for(self._core.now))
         return progress.mode is Mode.REPLICATE and _MARGIN * wait < took

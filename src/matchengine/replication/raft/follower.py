@@ -1,7 +1,7 @@
 """How a follower answers AppendEntries (section 5.3).
 
-Rules of this file.  A committed entry is never replaced: an append that would do so is refused as a contradiction.
-``leader_commit`` counts only as far as this request proves the logs equal.
+Rules of this file.  A committed entry is never replaced: an append that would do so is refused as a protocol violation.
+The commit index follows ``leader_commit`` only as far as this request proves that the logs match.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ def receive_append(core: Core, received: Received, request: AppendEntries) -> No
 
 def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
     log = core.log
-    # From before the append, as HashiCorp Raft answers.
+    # The response reports the last index from before the append, as in HashiCorp Raft.
     last = log.last_index
     try:
-        # Before the log changes, because a configuration is in force as soon as it is appended.
+        # Validate before changing the log, because a configuration takes effect as soon as it is appended.
         _check(request)
         configurations = configurations_in(request.entries)
     except ValueError as error:
@@ -45,25 +45,26 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
         core.respond(token, AppendEntriesResponse(core.term, last, False, True))
         return
     conflict = _first_conflict(core, request)
-    #: Up to here the request proves that our log will be the leader's; later entries may be an older leader's.
+    #: The request proves that our log matches the leader's up to this index; later entries may be an older leader's.
     proven = request.prev_log_index + len(request.entries)
     if conflict and conflict <= log.commit:
-        # Leader completeness (section 5.4) rules this out.  It takes a server that lost its disk, or a false majority.
+        # Leader completeness (section 5.4) rules this out.  It can only happen if a server lost its disk, or if a
+        # quorum was not a real majority.
         core.contradict(token, f"entry {conflict} is committed here with another term")
         return
     if core.is_flooded and proven > log.last_index:
-        # The call fails as if it had been lost: the leader repeats it, a little later each time, and heartbeats go on.
-        # A negative answer would say that the logs do not match.
+        # Backpressure: fail the call as if it had been lost, so that the leader retries with backoff while heartbeats
+        # continue.  A rejection would wrongly tell the leader that the logs do not match.
         core.hear()
         core.outbox.fail(token, f"{log.commit - log.applied} committed entries wait for the state machine here")
         return
     if conflict:
-        # Only from the first conflict on: a late duplicate of an older append must not remove newer entries.
+        # Truncate only at a conflict: a delayed duplicate of an older append must not remove newer entries.
         core.truncate_from(conflict)
     fresh = _after(request.entries, log.last_index)
     log.extend(fresh)
     for index, configuration in configurations:
-        # The others were in the log before, and are in force already.
+        # Configurations that the log already held have been recorded before.
         if fresh and index >= fresh[0].index:
             core.membership.append(index, configuration)
     core.hear()
@@ -73,7 +74,7 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
 
 
 def _agrees(core: Core, request: AppendEntries) -> bool:
-    """The consistency check."""
+    """The consistency check: whether our log has the entry at ``prev_log_index`` with ``prev_log_term``."""
     prev = request.prev_log_index
     term = core.log.term(prev)
     # Entries that a snapshot has replaced are committed, so the leader has the same ones.
@@ -87,8 +88,8 @@ def advance_commit(core: Core, index: Index) -> None:
 
 
 def _check(request: AppendEntries) -> None:
-    """ValueError unless the entries follow each other after prev, with known types and possible terms."""
-    # Terms never fall within a log, and begin with 1.
+    """Raise ValueError unless the entries are contiguous after ``prev_log_index``, with valid types and terms."""
+    # Terms start at 1 and never decrease within a log.
     index, term = request.prev_log_index, max(request.prev_log_term, 1)
     for entry in request.entries:
         index += 1
@@ -102,7 +103,7 @@ def _check(request: AppendEntries) -> None:
 
 
 def _first_conflict(core: Core, request: AppendEntries) -> Index:
-    """The first index at which our log has another term than the leader's; 0 when there is none."""
+    """The first index at which our log's term differs from the leader's; 0 if there is no conflict."""
     log, prev = core.log, request.prev_log_index
     if prev >= log.last_index:
         return 0
@@ -119,7 +120,7 @@ def _first_conflict(core: Core, request: AppendEntries) -> Index:
 
 
 def _after(entries: tuple[Entry, ...], index: Index) -> tuple[Entry, ...]:
-    """Those of ``entries`` that follow ``index``."""
+    """The entries whose index is greater than ``index``."""
     if not entries or entries[0].index > index:
         return entries
     return entries[index - entries[0].index + 1 :]

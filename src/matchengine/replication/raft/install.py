@@ -7,8 +7,8 @@
     4. the state machine is restored                              Ready.restore, then settle
     5. the call is answered                                       settle
 
-Rules of this file.  One snapshot at a time.  A snapshot never takes the state machine back, and never leaves a log that
-contradicts it.
+Rules of this file.  Only one snapshot is installed at a time.  A snapshot never rolls the state machine back, and no
+log that conflicts with an installed snapshot is kept.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from matchengine.replication.raft.terms import follow_sender
 
 
 class _Running(msgspec.Struct, frozen=True, gc=False):
-    """``write`` is the number of the write that resets the log; 0 while the bytes are being received."""
+    """An installation in progress.  ``write`` numbers the write that resets the log; 0 while the bytes arrive."""
 
     token: int
     request: InstallSnapshot
@@ -39,12 +39,12 @@ class Installer:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._running: _Running | None = None
-        #: Whether the log has been reset on disk.  That and the restore go on at the same time and may end in any
-        #: order.
+        #: Whether the log has been reset on disk.  The reset and the state machine's restore run concurrently, and
+        #: either may finish first.
         self._written = False
 
     def receive(self, received: Received, request: InstallSnapshot) -> None:
-        """Answer an InstallSnapshot call at once, or have its bytes received first."""
+        """Handle InstallSnapshot: respond at once, or ask the driver to receive the snapshot's bytes."""
         if follow_sender(self._core, received, request):
             self._core.hear()
             self._consider(received.token, request)
@@ -57,7 +57,7 @@ class Installer:
             core.contradict(token, f"snapshot {snapshot.index}: {error}")
             return
         if snapshot.index <= core.log.commit:
-            # Restoring it would take the state machine back, and with it answers that clients have already seen.
+            # Restoring this snapshot could roll the state machine back, and undo results that clients have seen.
             self._answer_stale(token, request)
         elif not self._gives_way(request):
             core.outbox.fail(token, "another snapshot is being installed")
@@ -66,21 +66,21 @@ class Installer:
             core.outbox.receive = ReceiveSnapshot(token, snapshot)
 
     def _gives_way(self, request: InstallSnapshot) -> bool:
-        """Whether the running snapshot, if any, is given up for ``request``."""
+        """Whether ``request`` may proceed: no installation is running, or the running one is aborted in its favor."""
         running = self._running
         if running is None:
             return True
-        # That of a deposed leader is, because its bytes may never arrive in full.  But once the log is being reset, the
-        # restore will end by itself, and the new leader tries again.
+        # A deposed leader's transfer is aborted, because its bytes may never arrive in full.  But once the log is being
+        # reset, the installation finishes without that leader, so the new leader has to retry.
         if running.write or running.request.term >= request.term:
             return False
         self._core.outbox.fail(running.token, "the leader of a later term sends a snapshot")
         return True
 
     def received(self, token: int, error: str) -> None:
-        """The bytes are durable, or (``error``) could not be received."""
+        """Continue once the snapshot's bytes are durable, or fail the call with ``error`` if the transfer failed."""
         running, core = self._running, self._core
-        # It may have been given up for the snapshot of a later leader.
+        # This transfer may have been aborted in favor of a later leader's snapshot.
         if running is None or running.token != token or running.write:
             return
         self._running = None
@@ -99,16 +99,17 @@ class Installer:
             self._install(token, request)
 
     def _install(self, token: int, request: InstallSnapshot) -> None:
-        """Keep a log that holds the snapshot's last entry, and replace any other."""
+        """Keep the log if it contains the snapshot's last entry; otherwise replace it with the snapshot."""
         core, snapshot = self._core, request.snapshot
-        # Then the entries up to there are the leader's (log matching), and those behind may be needed for a majority.
+        # By the Log Matching Property, the entries up to that one are the leader's.  Later entries must be kept,
+        # because they may have been counted towards a quorum.
         if core.log.matches(snapshot.index, snapshot.term):
             advance_commit(core, snapshot.index)
             core.respond(token, InstallSnapshotResponse(core.term, True), snapshot.index)
             return
         # Nothing proves that any part of this log belongs to the leader's history.
         core.reset_log(snapshot)
-        # The reset of the log is in the write that is being gathered.
+        # The log's reset is part of the current write, which has not been handed to the disk yet.
         self._running = _Running(token, request, core.writes.current)
         self._written = False
 
@@ -128,10 +129,10 @@ class Installer:
             self._answer(running.token, success=True)
 
     def _answer_stale(self, token: int, request: InstallSnapshot) -> None:
-        """Answer a snapshot that ends at or before our commit index: success, unless the log has another term there."""
+        """Respond to a snapshot at or below our commit index: success, unless its term conflicts with our log."""
         snapshot = request.snapshot
-        # An entry that is compacted away was committed, so the leader has it too, unless its term shows that it cannot.
-        # Refusing would make the leader send the same snapshot for ever.
+        # A compacted entry was committed, so it is assumed to match the leader's unless the terms rule that out.
+        # Refusing would make the leader resend the same snapshot forever.
         self._answer(token, success=self._core.log.may_hold(snapshot.index, snapshot.term))
 
     def _answer(self, token: int, *, success: bool) -> None:

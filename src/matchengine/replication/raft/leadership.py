@@ -1,8 +1,9 @@
 """One term of leadership: appending, replicating, committing, and stepping down in time.
 
 Rules of this file.  An entry is committed when a majority of the voters holds it durably and it, or one after it, is
-of this term (section 5.4.2).  The leader counts itself only for what its own disk holds.  The object is made on winning
-an election and dropped on losing the role, together with everything that waits in it.
+of this term (section 5.4.2).  The leader counts itself only for entries on its own disk.  A ``Leadership`` is created
+when an election is won and dropped when the leader steps down, together with its pending reads, membership changes and
+transfer.
 """
 
 from __future__ import annotations
@@ -46,12 +47,12 @@ from matchengine.replication.raft.replication import (
 from matchengine.replication.raft.transfer import Transfer, best_target
 from matchengine.replication.raft.types import Entry, EntryType, Index, Server, ServerId
 
-#: For how many election timeouts a server that was just added counts as heard without an answer.
+#: The grace period of a newly added server, in election timeouts: it counts as reachable before it has responded.
 _GRACE_TIMEOUTS: Final = 5
 
 
 class Leadership:
-    """What a leader knows.  ``peers`` are all other members of the latest configuration."""
+    """The leader's volatile state.  ``peers`` are all other members of the latest configuration."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -64,15 +65,15 @@ class Leadership:
         self.reads = ReadRounds()
         self.transfer: Transfer | None = None
         self.waiting_changes: deque[tuple[int, ChangeMembership]] = deque()
-        #: When a leader without a vote steps down at the latest; None while it has one.
+        #: The tick by which a removed or demoted leader must step down; None until that change is applied.
         self._leave_by: int | None = None
-        # No grace: members already have the whole lease to answer in, because it begins now.
+        # Existing members need no grace period: the lease starts now, so they have all of it to respond.
         self._update_peers(core.now)
         log = core.log
-        # Entries of earlier leaders count as well, because their commit takes them off again.
+        # Include the uncommitted entries of earlier terms, because committing them subtracts their size.
         self.uncommitted_bytes = log.size(log.commit, log.last_index)
-        #: The index of the no-op.  Without an entry of its own term a leader could commit nothing that earlier leaders
-        #: left, and would not know which of it is committed (section 8).
+        #: The index of this term's no-op entry.  Without an entry of its own term, a leader could not commit entries of
+        #: earlier terms, and would not know which of them are committed (section 8).
         self.first_index = self._append(EntryType.NOOP).index
 
     # --- proposals -------------------------------------------------------------------------
@@ -96,11 +97,11 @@ class Leadership:
 
     def read(self, key: int, _: Read) -> None:
         """Serve the read with the next read round."""
-        # Also while leadership is being given up: a read appends nothing, and its round proves that we still lead.
+        # Reads are served even during a transfer or removal: they append nothing, and their round proves that we lead.
         self.reads.add(key)
 
     def _is_closed(self, key: int) -> bool:
-        """Refuse a proposal that would become an entry while leadership is being given up."""
+        """Refuse the proposal if leadership is being transferred or given up; returns whether it was refused."""
         if self.transfer is not None:
             self._core.outbox.refuse(key, RefusalReason.TRANSFER_IN_PROGRESS)
             return True
@@ -110,7 +111,7 @@ class Leadership:
         return False
 
     def _is_full(self, key: int, size: int) -> bool:
-        """Refuse a proposal beyond the bound of what may wait for its commit."""
+        """Refuse the proposal if too many entries or bytes are uncommitted; returns whether it was refused."""
         config, log = self._core.config, self._core.log
         # A leader without a majority would otherwise collect proposals until its memory is used up.
         full = (
@@ -144,17 +145,17 @@ class Leadership:
         self._make_changes()
 
     def _make_changes(self) -> None:
-        # A change may be committed at once, in a cluster of one, or be refused: then the next one is due as well.
+        # A loop, because a change may be refused, or commit at once in a cluster of one; then the next can start.
         while self.waiting_changes and self._may_change():
             key, change = self.waiting_changes.popleft()
-            # Again, because the last change may have removed this leader.
+            # Check again, because the previous change may have removed this leader.
             if not self._is_closed(key):
                 self._make_change(key, change)
 
     def _may_change(self) -> bool:
-        """Whether the latest configuration is committed, an entry of this term as well, and no transfer runs."""
-        # The second condition is the correction of 2015 to thesis section 4.1.  Without it, changes of two leaders in a
-        # row can have majorities without a common server.
+        """Whether the latest configuration and an entry of this term are committed, and no transfer is running."""
+        # The second condition is the 2015 correction to thesis section 4.1.  Without it, changes by two successive
+        # leaders can produce quorums that do not overlap.
         return self._core.membership.is_settled and self.has_committed and self.transfer is None
 
     def _make_change(self, key: int, change: ChangeMembership) -> None:
@@ -182,8 +183,8 @@ class Leadership:
     def _update_peers(self, grace_until: int) -> None:
         """Bring ``peers`` in line with the latest configuration; new servers get a new replication session.
 
-        Until ``grace_until``, or until it holds an entry, a new server counts as heard by the leader's lease.  Commits
-        and reads need real answers all the same.
+        A new server counts as reachable for the leader's lease until ``grace_until``, or until it acknowledges an
+        entry.  Commits and reads still need real responses.
         """
         known = self.peers
         self.peers = {}
@@ -198,12 +199,12 @@ class Leadership:
         self._need_all()
 
     def _need_all(self) -> None:
-        """No voter is spare until the next acknowledgement; non-voters always are."""
+        """Stop deferring replication to any voter until the next acknowledgement; non-voters are always spare."""
         for progress in self.peers.values():
             progress.is_spare = not progress.is_voter
 
     def _mark_spares(self) -> None:
-        # Commands are refused until the target of a transfer has all entries.
+        # Defer nothing during a transfer: commands are refused until the target has caught up.
         if self.transfer is None:
             mark_spares(self._voters, self._followers_needed)
 
@@ -214,13 +215,13 @@ class Leadership:
         return majority(len(voters)) - (self._core.id in voters)
 
     def _session_with(self, server: Server, known: Progress | None, grace_until: int) -> Progress:
-        # At another address another process answers, whose log may be empty: what is known of the old one is void.
+        # A new address means a new process, whose log may be empty, so the old progress must not be reused.
         if known is not None and known.server.address == server.address:
             known.server = server
             return known
         core = self._core
         progress = Progress(server, core.next_session(), core.log.last_index + 1, core.now)
-        # Its process may still be starting, and the leader that adds it must not step down for that.
+        # The new server may still be starting, and its silence must not make the leader step down.
         progress.grace_until = grace_until
         return progress
 
@@ -273,7 +274,7 @@ class Leadership:
     def _progress(self, peer: ServerId, session: int) -> Progress | None:
         """The follower's progress, unless ``session`` is from before it was removed and added again."""
         progress = self.peers.get(peer) or self._removed.get(peer)
-        # Its disk may be another one since then, so an old acknowledgement would credit it with entries that it lacks.
+        # The server may have a new disk by now, so an old acknowledgement could credit it with entries that it lacks.
         return progress if progress is not None and progress.session == session else None
 
     def append_answered(self, peer: ServerId, request: AppendEntries, response: AppendEntriesResponse) -> None:
@@ -286,10 +287,10 @@ class Leadership:
         if silence > core.pace.in_time:
             self._heard_late(progress)
         if silence > 2 * core.ticks.heartbeat_interval:
-            progress.retry_at = core.now  # it is back, so what has failed meanwhile may succeed now
+            progress.retry_at = core.now  # the follower is reachable again, so cancel the backoff
         progress.lost_call = False
         progress.last_contact = core.now
-        # Also if the append was refused: the follower was in our term, which is all that a read needs.
+        # A rejection counts too: it shows that the follower was in our term, which is all that a read needs.
         progress.acked_round = max(progress.acked_round, request.round)
         if request.is_heartbeat:
             progress.round_trip = core.now - progress.heartbeats_sent_at.popleft()
@@ -300,7 +301,7 @@ class Leadership:
             self._confirm_reads()
 
     def _heard_late(self, progress: Progress) -> None:
-        """Tell the pace how late the answer was, unless the reason may be a lost call or a process that is starting."""
+        """Report a late response to ``Pace``, unless a lost call or a starting process may explain the delay."""
         if progress.is_voter and progress.match and not progress.lost_call:
             self._core.pace.answered(self._core.now - progress.last_contact)
 
@@ -308,9 +309,10 @@ class Leadership:
         core = self._core
         was_probe = request is progress.outstanding
         if response.success:
-            # The match is what was sent, not response.last_log: that is the last index from before the append, and what
-            # lies after the request may conflict with our log.
-            # Only voters can commit anything.  Counting after the answers of 16 non-voters cost more than the entries.
+            # The match index comes from the request, not from response.last_log: that is the follower's last index
+            # before the append, and its entries beyond the request may conflict with ours.  Only voters affect the
+            # commit index.  With 16 non-voters, recomputing it after each of their responses cost more than replicating
+            # the entries.
             if progress.matched(request.prev_log_index + len(request.entries), request) and progress.is_voter:
                 self._mark_spares()
                 self._advance_commit()
@@ -318,7 +320,8 @@ class Leadership:
             if self._removed.servers:
                 self._removed.acknowledged(progress.server.id, request)
         elif progress.rejected(request, response.last_log, core.log.first_offered):
-            # Searching costs one round trip per attempt, so there is no pause as long as the requests differ.
+            # Each probe already costs a round trip, so back off only if the follower asks for it or the next request
+            # would make no progress.
             if response.no_retry_backoff and asks_anew(core, progress, request, was_probe=was_probe):
                 progress.retry_at = core.now
             else:
@@ -355,10 +358,10 @@ class Leadership:
             progress.back_off(self._core.now, self._core.ticks.heartbeat_timeout // 2)
 
     def needed_from(self) -> Index:
-        """The oldest entry that a follower still needs, among those that answer.
+        """The oldest entry that any responsive follower still needs.
 
-        The log is not compacted beyond it, within a bound.  If a snapshot takes longer to send than the next one to
-        make, the follower would otherwise need another snapshot each time.
+        Compaction keeps this entry, up to a size limit.  Otherwise, if sending a snapshot takes longer than the
+        interval between snapshots, the follower would need one snapshot after another.
         """
         core = self._core
         # A dead server must not keep the log from being compacted; it will get a snapshot when it comes back.
@@ -378,13 +381,13 @@ class Leadership:
         self._advance_commit()
 
     def _advance_commit(self) -> None:
-        # Over the voters of the latest configuration, committed or not (section 6).  A leader that is leaving counts
-        # only the others.
+        # The quorum is counted in the latest configuration, committed or not (section 6).  A leader that is being
+        # removed or demoted does not count itself.
         index = committable([self._match(v) for v in self._core.membership.voters], self.first_index)
         if index > self._core.log.commit:
             self.uncommitted_bytes -= self._core.commit_to(index)
             if self.waiting_changes:
-                self._make_changes()  # the commit may have settled the configuration
+                self._make_changes()  # the latest configuration may be committed now
 
     def _match(self, voter: ServerId) -> Index:
         # Entries are sent before our own write has finished, so we count only what is on our disk (thesis 10.2.1).
@@ -393,7 +396,7 @@ class Leadership:
     # --- reads -----------------------------------------------------------------------------
 
     def _begin_reads(self) -> None:
-        # The round begins now: answers to older requests would not prove that we still lead (thesis section 6.4).
+        # Start a new round: responses to older requests would not prove that we still lead (thesis section 6.4).
         self.reads.begin(self._core.log.commit)
         voters = [progress for progress in self.peers.values() if progress.is_voter]
         ask_for_confirmation(self._core, voters, self._followers_needed, self.reads.newest)
@@ -410,10 +413,10 @@ class Leadership:
     # --- time ------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Step down if this leader is of no use any more, send heartbeats, and end a transfer that takes too long."""
+        """Step down if this leader cannot make progress, send heartbeats, and abort an overdue transfer."""
         core = self._core
         self._note_late_voters()
-        # Heartbeats do not need the disk, so the followers would never notice that it hangs.
+        # Heartbeats do not need the disk, so the followers would never notice that the leader's disk has stalled.
         if core.write_hangs and self._others_could_go_on():
             self._name_successor()
             core.step_down("its own disk has not finished a write for an election timeout")
@@ -422,12 +425,12 @@ class Leadership:
             self._name_successor()
             core.step_down(f"its own disk took longer than an election for each of {SLOW_WRITES} writes")
             return
-        # Behind a partition clients must not wait for a leader that can commit nothing (thesis section 6.2).
+        # Check quorum: clients must not wait on a partitioned leader that cannot commit (thesis section 6.2).
         if not self._hears_quorum():
             core.step_down("no majority of the voters has answered within the lease")
             return
         self.reads.tick()
-        # Also while entries are sent: their answers wait for the follower's disk, those to heartbeats do not.
+        # Send heartbeats even while appends flow: only heartbeats are answered without waiting for the follower's disk.
         for progress in self.peers.values():
             if core.now >= progress.heartbeat_at:
                 send_heartbeat(core, progress, self.reads.newest)
@@ -446,10 +449,10 @@ class Leadership:
                 progress.late_at = core.now
 
     def _others_could_go_on(self) -> bool:
-        """Whether the other voters are a majority by themselves, and one that answers appends.
+        """Whether the other voters that respond promptly to appends form a quorum without this leader.
 
-        If not, a new leader would do no better and would soon step down as well.  That is so for servers that share one
-        disk, and where the disks of two out of three hang.
+        If not, a new leader would do no better and would soon step down as well.  This happens when the servers share
+        one disk, or when two of three disks stall.
         """
         healthy = [progress.server.id for progress in self._voters if self._answers_appends(progress)]
         return is_quorum(healthy, self._core.membership.voters)
@@ -460,7 +463,7 @@ class Leadership:
         # A follower that installs a snapshot gets no appends, so nothing shows that its disk works.
         if progress.mode is Mode.SNAPSHOT or not self._is_heard(progress):
             return False
-        # If all disks are slow, the followers may finish a write just before the leader does.
+        # A recent late response disqualifies too: if all disks are slow, a follower may finish just before the leader.
         was_late = progress.late_at is not None and now - progress.late_at <= timeout
         return not was_late and progress.unanswered_for(now) < timeout // 2
 
@@ -479,22 +482,23 @@ class Leadership:
         self._leave_if_done()
 
     def _leave_if_done(self) -> None:
-        """Step down if this leader was removed or demoted, and all that was proposed to it has an answer."""
+        """Step down if this leader was removed or demoted, once its entries are applied or its deadline has passed."""
         core, log = self._core, self._core.log
         if not self._is_leaving or log.applied < core.membership.committed_index:
             return
         if self._leave_by is None:
             self._leave_by = core.now + core.pace.election_timeout
-        # Entries after its removal are still in flight.  Once they are committed, a follower has the whole log and can
-        # succeed at once.  But clients wait meanwhile, so there is a limit.
+        # Entries appended after the removal may still be in flight.  Once they are committed, some follower has the
+        # whole log and can take over at once.  Clients are waiting meanwhile, hence the deadline.
         if log.applied == log.last_index or core.now >= self._leave_by:
             self._name_successor()
             core.step_down("it has no vote in the committed configuration")
 
     def _name_successor(self) -> None:
-        """Let the best follower stand at once, so that the cluster need not wait for a timeout."""
+        """Send TimeoutNow to the best follower, so that the cluster need not wait for an election timeout."""
         successor = best_target(self._core, self.peers.values())
-        # If it lacks entries, it may lose its election.  Then the cluster waits for a timeout, as it would without it.
+        # A successor that lacks entries may lose the election.  The cluster then waits for a timeout, as it would
+        # anyway.
         if successor is not None:
             self._core.outbox.send(successor.server, TimeoutNow())
 
@@ -506,7 +510,7 @@ class Leadership:
         if self._can_begin_reads:
             return True
         core = self._core
-        # A loop instead of a generator, which takes longer: this is asked after every event.
+        # A plain loop is faster than a generator, and this runs after every event.
         for progress in self.peers.values():
             if is_due(core, progress):
                 return True
@@ -518,14 +522,14 @@ class Leadership:
 
     def flush(self) -> None:
         """Send everything that is due since the last call."""
-        # Reads first: the appends after them carry the number of their round, and confirm it as well.
+        # Start the read round first, so that the appends below carry its number and help to confirm it.
         if self._can_begin_reads:
             self._begin_reads()
         for progress in chain(self.peers.values(), self._removed.all()):
             replicate(self._core, progress, self.reads.newest)
 
     def resign(self) -> None:
-        """The role is lost: refuse everything that still waits."""
+        """On stepping down, refuse the pending reads and membership changes, and end a running transfer."""
         outbox = self._core.outbox
         # Proposals that have become entries are not refused: the next leader may still commit them.
         for key in self.reads.give_up():
@@ -533,7 +537,7 @@ class Leadership:
         for key, _ in self.waiting_changes:
             outbox.refuse(key, RefusalReason.NOT_LEADER)
         if self.transfer is not None:
-            # A newer term means that another server stood, as the transfer intended.
+            # A newer term means that another server started an election, as the transfer intended.
             if self._core.term > self.term:
                 outbox.done.append(Finished(self.transfer.key))
             else:

@@ -1,4 +1,4 @@
-"""The log in memory: entries, how far they are committed, durable and applied.
+"""The in-memory log, with the indexes up to which its entries are committed, durable and applied.
 
 Rules of this file.  ``applied <= handed <= min(commit, durable)`` and ``commit <= last_index``.  A committed entry is
 never replaced.  ``durable`` counts only entries that are on disk exactly as they are here: a truncation lowers it, and
@@ -14,15 +14,15 @@ from itertools import accumulate
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.types import Entry, Index, Restored, SnapshotMeta, Term
 
-#: The most that one ``Ready`` holds for the state machine, and how many of these batches may be unapplied.  Small
-#: batches let the node's thread return to the network between two of them.
+#: Limits for one batch of entries to apply, and for the number of batches outstanding at the state machine.  Small
+#: batches let the node's thread serve the network in between.
 APPLY_ENTRIES = 64
 APPLY_BYTES = 256 * 1024
 APPLY_BATCHES = 4
 
 
 class RaftLog:
-    """Entries from ``first_index`` to ``last_index`` after the newest snapshot."""
+    """The entries from ``first_index`` to ``last_index``, and the newest snapshot, which covers all earlier ones."""
 
     __slots__ = (
         "_base",
@@ -45,18 +45,17 @@ class RaftLog:
         self.snapshot = restored.snapshot
         start = restored.snapshot.index if restored.snapshot else 0
         self._entries: list[Entry] = list(restored.entries)
-        #: The entry before the first one in ``_entries``.  Its term is None if it is not known; 0 before the log's
-        #: start.
+        #: The index and term of the entry just before ``_entries``.  The term is None if unknown, and 0 for index 0.
         self._base: Index = self._entries[0].index - 1 if self._entries else start
         self._base_term = self._term_before_first()
         self._check(start)
-        #: Payload up to each entry, after that before the first one.  Sizes are asked for after every event, and adding
-        #: up those of a burst each time would cost more than the rest of the core.
+        #: Prefix sums of the payload sizes.  The size of a range is needed after every event, and summing a burst of
+        #: entries each time would cost more than the rest of the core.
         self._sums = _sums_of(self._entries)
         self.last_index: Index = self._base + len(self._entries)
         self.last_term: Term = self._entries[-1].term if self._entries else self._base_term or 0
-        #: The highest index known to be committed.  After a start only the snapshot is known to be: the leader tells
-        #: the rest.
+        #: The highest index known to be committed.  After a restart this is the snapshot's index, until the server
+        #: learns more from a leader.
         self.commit = start
         #: The highest index given to the state machine by ``take_apply``, and the highest that it has reported as
         #: applied.
@@ -65,7 +64,7 @@ class RaftLog:
         self.durable = self.last_index
         #: Whether the state machine has to restore ``snapshot`` before it applies anything else.
         self.restoring = False
-        #: Payload of the entries that are committed and not applied.
+        #: Payload bytes of the entries that are committed but not yet applied.
         self.unapplied_bytes = 0
         #: The last index of each batch that is being applied.
         self._unapplied: deque[Index] = deque()
@@ -110,7 +109,10 @@ class RaftLog:
         return self.term(index) == term
 
     def may_hold(self, index: Index, term: Term) -> bool:
-        """Whether ``index`` has ``term`` or, if it is compacted away, may have had it, as terms never fall in a log."""
+        """Whether the entry at ``index`` has ``term``, or could have had it before it was compacted.
+
+        Terms never decrease in a log, so a compacted entry's term is at most the oldest term that is still known.
+        """
         known = self.term(index)
         if known is not None or index > self._base:
             return known == term
@@ -133,7 +135,7 @@ class RaftLog:
         for count, entry in enumerate(chosen):
             room -= len(entry.data) + len(entry.extensions)
             if room < 0:
-                # Without the first one, an entry above the bound would never be sent.
+                # Always include the first entry, or an entry larger than ``max_bytes`` would never be sent.
                 return tuple(chosen[: max(count, 1)])
         return tuple(chosen)
 
@@ -166,7 +168,7 @@ class RaftLog:
         del self._sums[index - self._base :]
         self.last_index = index - 1
         self.last_term = self.term(index - 1) or 0
-        # The disk still has the old entries there.  The new ones count when their own write has finished.
+        # The disk still holds the old entries.  Their replacements are durable only once their own write completes.
         self.durable = min(self.durable, index - 1)
 
     def reset(self, snapshot: SnapshotMeta) -> None:
@@ -174,7 +176,7 @@ class RaftLog:
         self._entries.clear()
         self._sums = [0]
         self.snapshot = snapshot
-        # Not ``applied``: the state machine reports that when it has restored the snapshot.
+        # ``applied`` stays as it is until the state machine reports that it has restored the snapshot.
         self._base = self.last_index = self.commit = self.durable = self.handed = snapshot.index
         self._base_term = self.last_term = snapshot.term
         self.restoring = True
@@ -182,19 +184,19 @@ class RaftLog:
         self._unapplied.clear()
 
     def compact(self, snapshot: SnapshotMeta, config: RaftConfig, needed: Index) -> Index | None:
-        """Note a snapshot of our own state machine, and drop the entries that it replaces except for the newest.
+        """Record a snapshot of our own state machine, and drop the entries that it covers, except for a trailing few.
 
-        More stay, within a bound of their own, if a follower still needs entries from ``needed`` on.  Returns the last
-        index dropped, or None.
+        If a follower still needs the entries from ``needed`` on, they are kept too, up to ``max_trailing_bytes``.
+        Returns the last index dropped, or None.
         """
         # A leader's snapshot may have been installed while the state machine took this one.
         if self.snapshot is not None and snapshot.index <= self.snapshot.index:
             return None
         self.snapshot = snapshot
-        # For followers that lag a little, as sending a snapshot costs far more.
+        # Keep trailing entries for followers that lag a little, because sending a snapshot costs far more.
         upto = self._trailing_from(snapshot.index, config.trailing_entries, config.trailing_bytes) - 1
         if needed <= upto:
-            # Only as much more as the follower needs: the rest of the longer bound would be memory for nothing.
+            # Keep only the extra entries that the follower needs; filling ``max_trailing_bytes`` would waste memory.
             upto = max(needed, self._trailing_from(snapshot.index, snapshot.index, config.max_trailing_bytes)) - 1
         if upto <= self._base:
             return None
@@ -205,7 +207,7 @@ class RaftLog:
         return upto
 
     def _trailing_from(self, index: Index, max_entries: int, max_bytes: int) -> Index:
-        """The oldest index to keep of those up to ``index``, within both bounds."""
+        """The first index of the longest run of entries that ends at ``index`` and stays within both limits."""
         room = max_bytes
         oldest = max(index - max_entries, self._base) + 1
         for at in range(index, oldest - 1, -1):
@@ -260,5 +262,5 @@ class RaftLog:
 
 
 def _sums_of(entries: Iterable[Entry], before: int = 0) -> list[int]:
-    """``before``, and the payload bytes up to each entry on top of it."""
+    """Prefix sums of the entries' payload sizes, starting with ``before``."""
     return list(accumulate([entry.size for entry in entries], initial=before))

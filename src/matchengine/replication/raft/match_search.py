@@ -1,8 +1,8 @@
-"""The search for the place where a follower's log agrees with the leader's (section 5.3).
+"""Finds an index at which a follower's log matches the leader's (section 5.3).
 
-A follower refuses an append if its log does not match just before the new entries.  The leader then has to go back
-until it does.  The follower's last index, which it sends along, is only a hint; where it does not help, the leader
-tries earlier places by itself.
+A follower rejects an append if its log does not match at ``prev``, the index just before the new entries.  The leader
+then has to back up until the logs match.  The rejection carries the follower's last index, but that is only a hint; if
+it does not help, the leader probes earlier indexes.  In the table, a "place" is a value of ``prev``.
 
     phase      the follower refuses the append after ``prev``              phase        next append begins
     any        its log ends before ``prev``                                the same     after its last entry
@@ -14,11 +14,11 @@ tries earlier places by itself.
     SINGLE     ``prev`` is below ``floor``                                 EXHAUSTED
     any        the follower acknowledges an append or a snapshot           DOUBLING     (the search is over)
 
-``floor`` is the first place worth trying: after what is known to match, and within the log that we still have.
+``floor`` is the lowest index worth trying: above the match index, and not compacted out of our log.
 
-Why doubling: an append that begins too early costs bytes, one step at a time costs a round trip each.
-Why a second pass: a server of HashiCorp Raft that has installed a snapshot also refuses everything before its own log.
-The only places at which it agrees may then lie between two steps of the first pass.
+The step doubles because backing up too far only costs bytes, whereas each probe costs a round trip.  The second pass
+(SINGLE) exists because a HashiCorp Raft server that has installed a snapshot also rejects every index before the start
+of its own log.  The only indexes that it accepts may then lie between two probes of the first pass.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from matchengine.replication.raft.types import Index
 
 
 class SearchPhase(IntEnum):
-    """How the leader goes back; see the table above."""
+    """How the leader backs up; see the table above."""
 
     DOUBLING = 0
     SINGLE = 1
-    #: Every place of our log was refused.  Only a snapshot helps.
+    #: Every index of our log was rejected, so the follower needs a snapshot.
     EXHAUSTED = 2
 
 
@@ -45,42 +45,42 @@ class MatchSearch:
     def __init__(self) -> None:
         self.phase = SearchPhase.DOUBLING
         self._step = 1
-        #: The place that was refused first; the second pass begins there.
+        #: The first index that was rejected; the second pass starts there.
         self._start: Index = 0
 
     def finish(self) -> None:
-        """The follower acknowledged something, so the place is found."""
+        """End the search: the follower has acknowledged an append or a snapshot."""
         self.phase = SearchPhase.DOUBLING
         self._step = 1
 
     def refused(self, prev: Index, last_log: Index, match: Index, first_offered: Index) -> Index:
         """The follower refused the append after ``prev``; returns the index at which the next one begins.
 
-        ``last_log`` is the follower's last index, ``match`` what it is known to hold (0: nothing), ``first_offered``
-        the oldest entry that we can send.
+        ``last_log`` is the follower's last index, ``match`` its match index (0 if unknown), and ``first_offered`` the
+        oldest entry that we can send.
         """
-        # The follower's log is too short to have an entry there, so the search goes on at its end.
+        # The follower's log ends before ``prev``, so skip back to its end.
         if last_log + 1 < prev:
             return last_log + 1
         floor = max(match + 1, first_offered)
         if self.phase is SearchPhase.SINGLE:
             if prev < floor:
                 self.phase = SearchPhase.EXHAUSTED
-            # An append that begins at ``prev`` is checked against the entry before it, which is one place earlier.
+            # An append that begins at ``prev`` is checked against the entry before it, so this backs up by one.
             return max(prev, 1)
         return self._step_back(prev, floor, match, first_offered)
 
     def _step_back(self, prev: Index, floor: Index, match: Index, first_offered: Index) -> Index:
-        # Only the first refusal is noted, because the second pass has to try every place that the first one skips.
+        # Remember the first rejection: the second pass starts there, to try every index that the first pass skips.
         if self._step == 1:
             self._start = prev
-        # The steps have reached the floor without a match, so a place at which the logs agree may have been skipped.
+        # The probes have reached the floor without a match, so they may have skipped an index at which the logs match.
         if prev < floor < self._start:
             self.phase = SearchPhase.SINGLE
             following = self._start
         else:
-            # Below the floor the follower has lost what it once acknowledged.  One place before the oldest entry that
-            # we can send is where a snapshot becomes due.
+            # A rejection below the floor means that the follower has lost entries that it acknowledged.  Then back up
+            # at most to just before the oldest entry that we can send, which triggers a snapshot.
             earliest = floor if prev >= floor else first_offered - 1
             following = max(prev + 1 - self._step, earliest, 1)
             self._step *= 2

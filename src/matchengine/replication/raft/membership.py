@@ -1,7 +1,7 @@
-"""Which configuration is in force: the latest one in the log, committed or not (section 6).
+"""Tracks the configuration in effect: the latest one in the log, committed or not (section 6).
 
-A server cannot wait for the commit, because committing already needs the new majority.  So a truncation may take a
-configuration back, and the one before it is in force again.
+A server cannot wait for a configuration to commit, because committing it already takes the new quorum.  So truncating
+the log may remove a configuration, and the server then falls back to the previous one.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from matchengine.replication.raft.types import Configuration, Entry, EntryType, 
 class Membership:
     """The committed configuration and those that follow it in the log.
 
-    ``voters`` are those of the latest one.  ``latest_index`` and ``committed_index`` are the indexes of the entries
-    with these configurations (0: none).
+    ``voters`` are the voters of the latest configuration.  ``latest_index`` and ``committed_index`` are the log indexes
+    of the latest and the committed configuration (0: none).
     """
 
     __slots__ = ("_history", "latest", "latest_index", "voters")
@@ -34,7 +34,7 @@ class Membership:
                 self.append(entry.index, decode_configuration(entry.data))
 
     def reset(self, index: Index, configuration: Configuration) -> None:
-        """Begin anew with the configuration of a snapshot."""
+        """Discard the history and start from a snapshot's configuration."""
         #: The committed configuration first, then those that may still be truncated.
         self._history: deque[tuple[Index, Configuration]] = deque([(index, configuration)])
         self._choose_latest()
@@ -45,8 +45,8 @@ class Membership:
         self._choose_latest()
 
     def truncate_from(self, index: Index) -> None:
-        """The log lost ``index`` and all after it."""
-        # The first one always stays: it is committed, or the only one that is known.
+        """Forget the configurations at ``index`` and later, which were truncated from the log."""
+        # The oldest configuration always stays: it is committed, or the only one known.
         while len(self._history) > 1 and self._history[-1][0] >= index:
             self._history.pop()
         self._choose_latest()
@@ -68,7 +68,7 @@ class Membership:
 
     @property
     def committed_index(self) -> Index:
-        """The index of its entry."""
+        """The log index of the committed configuration."""
         return self._history[0][0]
 
     @property
@@ -86,11 +86,11 @@ class Membership:
         return next((server.id for server in self.latest.servers if server.address == address), "")
 
     def may_stand(self, server_id: ServerId) -> bool:
-        """Whether this id may stand for election: it is a voter in one of the last two configurations.
+        """Whether this id may start an election: it is a voter in one of the last two configurations.
 
-        The latest one may never be committed.  If only that one counted, neither the servers that have it nor those
-        that lack it might be able to win (thesis section 4.2.2).  Two are enough: a leader appends a change only after
-        the one before it is committed.
+        The latest configuration may never be committed.  If it alone counted, it could happen that no server can win,
+        whether it has that configuration or not (thesis section 4.2.2).  Two are enough, because a leader appends a
+        change only after the previous one is committed.
         """
         return any(self._history[at][1].is_voter(server_id) for at in range(-min(2, len(self._history)), 0))
 
@@ -98,8 +98,8 @@ class Membership:
 def configurations_in(entries: tuple[Entry, ...]) -> list[tuple[Index, Configuration]]:
     """The configurations among ``entries``; raises ValueError if one is malformed or breaks a rule for members.
 
-    Entries are passed on byte for byte, and HashiCorp Raft crashes on configurations that this decoder accepts.  So
-    only the exact bytes that it writes itself are valid.
+    Entries are passed on byte for byte, and HashiCorp Raft crashes on some configurations that our decoder accepts.  So
+    only the exact encoding that HashiCorp Raft writes is accepted.
     """
     return [(e.index, _configuration_in(e)) for e in entries if e.type is EntryType.CONFIGURATION]
 

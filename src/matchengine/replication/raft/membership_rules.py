@@ -9,7 +9,7 @@ from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Configuration, S
 
 def check_configuration(configuration: Configuration) -> None:
     """Raise ValueError for invalid members (see :func:`check_members`), or if it is too large for an entry."""
-    # Followers have the same bounds when they decode.  An entry beyond them could be committed and never be read again.
+    # Decoding enforces the same limits.  An entry that exceeds them could be committed and then never be read back.
     if len(configuration.servers) > MAX_SERVERS:
         raise ValueError(f"{len(configuration.servers)} servers in configuration are more than {MAX_SERVERS}")
     check_members(configuration)

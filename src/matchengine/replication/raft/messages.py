@@ -1,8 +1,8 @@
 """The messages between servers, five requests with their responses, and the events that ``Raft.step`` takes.
 
 The messages are those of HashiCorp Raft's protocol version 3.  A response does not say which request it answers, so the
-driver returns both together to ``Raft.step``, as :class:`Answered`.  Fields marked *local* are not sent: they are notes
-of the sender, which it reads when the answer comes.
+driver returns both together to ``Raft.step``, as :class:`Answered`.  Fields marked *local* are not sent: the sender
+keeps them as context for handling the response.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class AppendEntries(msgspec.Struct, frozen=True, gc=False):
     prev_log_term: Term = 0
     entries: tuple[Entry, ...] = ()
     leader_commit: Index = 0
-    #: Local: the follower's replication session, so that answers to an earlier one are recognised.
+    #: Local: the follower's replication session, so that stale responses from an earlier session are ignored.
     session: int = 0
     #: Local: the newest read round that had begun when the request was made.  The answer confirms the rounds up to it.
     round: int = 0
@@ -119,10 +119,10 @@ Response: TypeAlias = (
 
 
 class Received(msgspec.Struct, frozen=True, gc=False):
-    """A peer's request arrived.  ``token`` names the call; exactly one ``Respond`` carries it back.
+    """A peer's request arrived.  ``token`` identifies the call; exactly one ``Respond`` carries it back.
 
     ``sender`` and ``sender_address`` are the id and the address that the peer announced (may be ``""``).
-    ``is_nameless`` (local) is set where it announced no id and ``sender`` was found by its address.
+    ``is_nameless`` (local) is set if the peer announced no id, so that ``sender`` was derived from its address.
     """
 
     token: int
@@ -178,7 +178,7 @@ class SnapshotTaken(msgspec.Struct, frozen=True, gc=False):
 
 
 class SnapshotFailed(msgspec.Struct, frozen=True, gc=False):
-    """Our own state machine cannot make the snapshot that the core wants, and may not for a long time."""
+    """Our own state machine failed to take the requested snapshot, and may keep failing for a long time."""
 
 
 Event: TypeAlias = (

@@ -1,7 +1,7 @@
 """The content of the next ``Ready``, and messages that wait for a write.
 
-Rules of this file.  A message is sent when every write that it relies on is durable, which may be at once.  If entries
-are replaced before that, their acknowledgement is never sent.
+Rules of this file.  A message is held back until every write that it relies on is durable.  If entries are truncated in
+the meantime, their acknowledgement is never sent.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _MAX_HELD: Final = 1024
 
 
 class _Held(msgspec.Struct, frozen=True, gc=False):
-    """``upto``: the message acknowledges the log up to this index; 0: it acknowledges no entries."""
+    """A message that waits for a write.  It acknowledges the log up to ``upto``, or no entries if that is 0."""
 
     message: Send | Respond
     upto: Index = 0
@@ -30,7 +30,7 @@ _ByWrite: TypeAlias = dict[int, list[_Held]]
 
 
 class Outbox:
-    """Collects until :meth:`Raft.ready` empties it."""
+    """Accumulates the core's output until :meth:`Raft.ready` takes it."""
 
     __slots__ = (
         "_held",
@@ -47,9 +47,9 @@ class Outbox:
     )
 
     def __init__(self) -> None:
-        #: Messages that wait, by the number of the write that they need.
+        #: Held messages, keyed by the number of the write that they wait for.
         self._held: _ByWrite = {}
-        #: From here on the fields are those of ``Ready``.
+        #: The remaining fields mirror the fields of ``Ready``.
         self.requests: list[Send] = []
         self.responses: list[Respond] = []
         self.accepted: list[Accepted] = []
@@ -63,7 +63,7 @@ class Outbox:
 
     def clear(self) -> None:
         """The driver has taken everything that was ready; held messages stay."""
-        # The lists are kept, because making new ones after every ``Ready`` takes longer.
+        # Reusing the lists is faster than allocating new ones after every ``Ready``.
         self.requests.clear()
         self.responses.clear()
         self.accepted.clear()
@@ -110,16 +110,16 @@ class Outbox:
         if len(held) < _MAX_HELD:
             held.append(_Held(message, upto))
         else:
-            # The disk hangs.  Callers have given up long ago, but each of them asks again.
+            # The disk has stalled.  Callers time out and retry, so the held responses would grow without bound.
             self.fail(token, f"{len(held)} answers wait for the disk here")
 
     def fail(self, token: int, error: str) -> None:
         """Fail a call."""
-        # At once, also while other answers wait for the disk: a failure claims nothing.
+        # Sent at once, even while other responses wait for the disk: a failure promises nothing about durable state.
         self.responses.append(Respond(token, None, error))
 
     def release(self, number: int) -> None:
-        """Writes up to ``number`` are durable."""
+        """Release the messages that waited for writes up to ``number``, which are now durable."""
         # Writes finish in their order, so one completion stands for all earlier ones.
         for due in [n for n in self._held if n <= number]:
             for held in self._held.pop(due):
@@ -132,9 +132,10 @@ class Outbox:
             self.responses.append(message)
 
     def revoke(self, index: Index) -> None:
-        """The log was truncated at ``index``: fail the calls whose acknowledgement of such entries still waits."""
+        """Fail the calls whose held response acknowledges entries at ``index`` or later, which were truncated."""
         for number, held in list(self._held.items()):
-            # The caller gets an error instead of a success: its entries may still be committed through another leader.
+            # Success would acknowledge entries that are gone from this log.  The caller gets an error, which leaves the
+            # outcome open: another leader may still commit the entries.
             lost = [h.message for h in held if h.upto >= index and isinstance(h.message, Respond)]
             if lost:
                 self._held[number] = [h for h in held if h.upto < index]

@@ -1,13 +1,12 @@
-"""Timeouts that follow the measured delays of heartbeats, votes and writes.
+"""Adaptive timeouts, which follow the measured latency of heartbeats, votes and disk writes.
 
 A timeout must be several times what a heartbeat or a write really takes.  Otherwise a machine that is merely busy holds
-elections without a fault.  Servers with slow disks would never elect a leader, because the next election begins before
-the votes of the last one are durable.  So delays are measured, and the timeouts are widened if necessary.
+needless elections.  Servers with slow disks would never elect a leader, because the next election begins before the
+votes of the last one are durable.  So delays are measured, and the timeouts are widened if necessary.
 
-Rules of this file.  A timeout is at least that of the profile and at most ``WIDEST`` times as long.  Everything is
-measured in the server's own ticks, which do not count the time in which its process stood still.  A delay counts for
-one to two ``MEMORY_MS``.  Safety does not depend on any of this: the choice of a timeout only changes how soon a fault
-is noticed.
+Rules of this file.  A timeout is between one and ``WIDEST`` times the timing profile's value.  Everything is measured
+in the server's own ticks, which exclude any time in which its process was suspended.  A delay is remembered for one to
+two times ``MEMORY_MS``.  Safety depends on none of this: a timeout only decides how soon a failure is detected.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ MEMORY_MS: Final = 30_000
 
 
 def latest_answer_s(timing: Timing) -> float:
-    """How long a member waits for another's answer: as long as the widest timeout, and at least a second."""
+    """The timeout for a peer's response, in seconds: the widest election timeout, and at least one second."""
     return max(1.0, WIDEST * timing.election_timeout_ms / 1000)
 
 
@@ -37,7 +36,7 @@ class Pace:
     """The measured delays of one server, and its timeouts in ticks.
 
     Callers need to report only gaps above ``in_time`` and durations above ``slowest``; others change nothing.
-    ``heartbeat_timeout``, ``election_timeout`` and ``lease`` are those of the profile, all widened by the same factor.
+    ``heartbeat_timeout``, ``election_timeout`` and ``lease`` are the profile's values, all widened by the same factor.
     ``changed`` is called after every change with a line for the operator's log.
     """
 
@@ -69,7 +68,7 @@ class Pace:
         self.slowest = self._last = 0
         self.in_time = self._ticks.heartbeat_interval
         self._failed_elections = 0
-        #: The leader that was heard last, with its term, and when.
+        #: The term and id of the last leader heard, and the tick of that contact.
         self._of: tuple[Term, ServerId] = (0, "")
         self._contact = 0
         self._level = 0
@@ -78,8 +77,8 @@ class Pace:
     # --- measuring -------------------------------------------------------------------------
 
     def heard(self, term: Term, leader: ServerId, now: int) -> None:
-        """A request of ``leader`` came; the time since the last one shows how late its heartbeats are."""
-        # The first request of a leader has none before it from which a delay could be measured.
+        """Record a request from ``leader``; the gap since its previous request shows how late its heartbeats are."""
+        # A leader's first request has no predecessor to measure a gap from.
         if self._of != (term, leader):
             self._of = (term, leader)
         elif now - self._contact > self.in_time:
@@ -87,45 +86,45 @@ class Pace:
         self._contact = now
 
     def heard_late(self, term: Term, leader: ServerId, now: int) -> None:
-        """A request of a deposed leader came: it was alive, and its heartbeat was only late."""
+        """Record a request from a deposed leader, which shows that it was alive and its heartbeat merely late."""
         if self._of == (term, leader):
             self._late(now - self._contact, "the leader's heartbeat")
             # Otherwise its next request would be measured from the same contact, and look even later.
             self._of = (0, "")
 
     def answered(self, ticks: int) -> None:
-        """A follower did not answer for ``ticks`` although no call was lost."""
+        """Record that a follower was silent for ``ticks``, although no call to it failed."""
         self._late(ticks, "a follower's answer")
 
     def _late(self, ticks: int, what: str) -> None:
-        """Note a gap of ``ticks`` between two of ``what``, which should come once in every heartbeat interval."""
-        # A longer gap is an outage.  It says nothing about how slow things are in operation.
+        """Record a gap of ``ticks`` between two messages that should be one heartbeat interval apart."""
+        # A longer gap is an outage, which says nothing about normal latency.
         if ticks <= WIDEST * self._ticks.lease:
             self._note(ticks - self._ticks.heartbeat_interval, f"{what} was late by")
 
     def voted(self, ticks: int) -> None:
-        """A vote came ``ticks`` after it was asked for."""
+        """Record that a vote arrived ``ticks`` after it was requested."""
         self._note(ticks, "a vote took")
 
     def written(self, ticks: int) -> None:
-        """The disk took ``ticks`` for a write, without the time that it waited for others."""
+        """Record that a disk write took ``ticks``, excluding the time that it was queued behind other writes."""
         # A longer write is an outage, which says nothing about the usual speed.
         if ticks <= WIDEST * self._ticks.election_timeout:
             self._note(ticks, "a write to the disk took")
 
     def election_failed(self) -> None:
-        """This server stood for election, and neither won nor heard from a winner in time."""
+        """Record an election that timed out: this server neither won nor heard from a winner."""
         self._failed_elections += 1
         self._adapt(f"{self._failed_elections} elections in a row have failed")
 
     def election_over(self) -> None:
-        """There is a leader."""
+        """Reset the count of failed elections, because a leader is known."""
         if self._failed_elections:
             self._failed_elections = 0
             self._adapt("")
 
     def tick(self, now: int) -> None:
-        """Forget what was measured long ago."""
+        """Expire old measurements."""
         if now >= self._until:
             self._until = now + self._memory
             # The last period still counts, so a delay just before its end is not forgotten at once.
@@ -142,11 +141,11 @@ class Pace:
             self._adapt(f"{what} {ticks * self._timing.tick_ms} ms")
 
     def _adapt(self, why: str) -> None:
-        """Choose the shortest timeout that is long enough."""
+        """Set the timeouts to the smallest step that covers the measured delays and the failed elections."""
         base = self._ticks.election_timeout
         needed = _MARGIN * max(self.slowest, self._last)
-        if self._failed_elections > 1:  # one may fail by chance, if two servers stand at the same time
-            # Elections may fail for days, so the exponent is bounded as well as the result.
+        if self._failed_elections > 1:  # a single failure may just be a split vote
+            # Exponential backoff.  Elections may fail for days, so the exponent is capped as well as the result.
             needed = max(needed, base << min(self._failed_elections - 1, WIDEST))
         # Rounded up, because a timeout just below what is needed would still cause elections.
         level = min(max(-(-_STEPS * needed // base), _STEPS), _STEPS * WIDEST)

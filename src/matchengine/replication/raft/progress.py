@@ -1,8 +1,8 @@
-"""What a leader knows about one follower: how far its log matches, and what is in flight to it.
+"""The leader's view of one follower: how far its log matches, and which requests are in flight to it.
 
-Rules of this file.  ``match`` never falls within a session.  In PROBE at most one append is unanswered; in REPLICATE
-appends follow each other without waiting, within a window; in SNAPSHOT one snapshot is in flight and nothing else but
-heartbeats.
+Rules of this file.  ``match`` never decreases within a session.  In PROBE at most one append is outstanding.  In
+REPLICATE appends are pipelined, up to the in-flight window.  In SNAPSHOT one snapshot is in flight, and only heartbeats
+are sent besides.
 
     from       event                                          to
     PROBE      an append is sent (sent)                       PROBE, with an outstanding request
@@ -15,7 +15,8 @@ heartbeats.
     SNAPSHOT   installed (matched)                            REPLICATE
     SNAPSHOT   unanswered or refused (fell_silent)            PROBE, nothing is sent before ``retry_at``
 
-Every request that is sent removes the reason why it was due, and every wait has a deadline.
+The leader can neither spin nor hang: sending a request clears the condition that made it due, and every wait has a
+deadline.
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ from matchengine.replication.raft.types import Index, Server, Suffrage
 class Mode(IntEnum):
     """How the follower is being replicated to."""
 
-    #: It is not known where the logs agree, or an answer was lost.  One append at a time, and only its own answer moves
-    #: ``next``: answers to older appends would move it back again and again.
+    #: The leader does not know where the logs match, or a response was lost.  It sends one append at a time, and only
+    #: that append's rejection moves ``next`` back: stale rejections would move it back again and again.
     PROBE = 0
-    #: The logs agree up to ``match``.  ``next`` runs ahead of it by what is in flight, on the assumption that all of it
-    #: will be acknowledged; the first refusal or lost answer ends that.
+    #: The logs match up to ``match``.  ``next`` advances optimistically as entries are sent; the first rejection or
+    #: lost response returns the follower to PROBE.
     REPLICATE = 1
     #: The entries that the follower needs are compacted away.  Appends would be refused until the snapshot is
     #: installed.
@@ -76,7 +77,7 @@ class Progress:
 
     def __init__(self, server: Server, session: int, next_index: Index, now: int) -> None:
         self.server = server
-        #: Tags every request, so that answers to an earlier membership of the same server are told apart.
+        #: Tags every request, so that responses from before the server was removed and added again can be ignored.
         self.session = session
         #: The follower holds our log durably up to here.  ``next`` is greater, unless a search goes back because the
         #: follower has lost entries.
@@ -84,11 +85,11 @@ class Progress:
         #: The next append begins here.
         self.next = next_index
         self.mode = Mode.PROBE
-        #: In flight in PROBE only, also while a snapshot is tried.
+        #: The search for the match index, which is active in PROBE and SNAPSHOT only.
         self.search = MatchSearch()
         #: The probe or snapshot that is in flight; in PROBE only its answer moves ``next`` back.
         self.outstanding: AppendEntries | InstallSnapshot | None = None
-        #: The window: appends in flight, without heartbeats.
+        #: The in-flight window: the number and size of unanswered appends, not counting heartbeats.
         self.inflight_requests = 0
         self.inflight_bytes = 0
         self._unanswered_since = now
@@ -98,15 +99,16 @@ class Progress:
         self.late_at: int | None = None
         #: The highest commit index sent in this session; 0 when the follower may not have received it.
         self.sent_commit: Index = 0
-        #: When the last append was sent, and how long after the one before.
+        #: The tick at which the last append was sent, and the gap between the last two appends.
         self.last_append = now
         self.append_gap = 0
-        #: Whether it has no vote, or other voters are ahead and make a majority (see ``replication.py``).
+        #: Whether commits do not depend on this follower: it is a non-voter, or the voters ahead of it form a quorum.
+        #: Replication to a spare follower may be deferred (see ``replication.py``).
         self.is_spare = False
         self.last_contact = now
-        #: Whether a call failed since the last answer: then the time between two answers says nothing.
+        #: Whether a call has failed since the last response; if so, the gap between responses does not measure latency.
         self.lost_call = False
-        #: A server that was just added counts as heard until then, although it has not answered yet.
+        #: Until this tick, a newly added server counts as reachable even though it has not responded.
         self.grace_until = now
         #: The newest read round that the follower has confirmed (see ``reads.py``).
         self.acked_round = 0
@@ -118,7 +120,8 @@ class Progress:
         #: Failed attempts since the last success; the wait before ``retry_at`` doubles with each.
         self.failures = 0
         self.retry_at = now
-        #: Upper bound of what it has applied: committed when the session began, or acknowledged in this session.
+        #: An upper bound on the follower's applied index: our last index when the session began, raised by
+        #: acknowledgements and lowered by rejections that show a shorter log.
         self.may_have_applied = next_index - 1
 
     @property
@@ -177,15 +180,16 @@ class Progress:
     # --- outcomes --------------------------------------------------------------------------
 
     def matched(self, index: Index, request: AppendEntries | InstallSnapshot) -> bool:
-        """The follower holds our log up to ``index``; returns whether that is news."""
+        """The follower holds our log up to ``index``; returns whether the match index advanced."""
         if self.mode is not Mode.REPLICATE:
             self.search.finish()
-            # In SNAPSHOT late answers to appends may still arrive; only the snapshot's own one ends it.
+            # In SNAPSHOT late answers to appends may still arrive; only the snapshot's response ends the mode.
             if request is self.outstanding or self.mode is Mode.PROBE:
                 self.outstanding = None
                 self.mode = Mode.REPLICATE
         is_news = index > self.match
-        # A repeated snapshot proves nothing: if the follower keeps refusing what follows it, the wait has to grow.
+        # A repeated snapshot is no progress: if the follower keeps rejecting the entries after it, the backoff must
+        # grow.
         if is_news or isinstance(request, AppendEntries):
             self.failures = 0
         self.next = max(self.next, index + 1)
@@ -196,12 +200,13 @@ class Progress:
         return True
 
     def rejected(self, request: AppendEntries, last_log: Index, first_offered: Index) -> bool:
-        """The log did not match before ``request``; returns whether the answer still mattered.
+        """Handle a failed consistency check for ``request``; returns False if the rejection is stale.
 
         ``last_log`` is the follower's last index and ``first_offered`` the oldest entry that we can send.
         """
         is_probe = request is self.outstanding
-        # A refused older append is void in PROBE and SNAPSHOT, and if the follower has acknowledged more since.
+        # Only the probe's rejection counts in PROBE and SNAPSHOT.  In REPLICATE, a rejection is stale if the follower
+        # has acknowledged a later index since.
         if not is_probe and (self.mode is not Mode.REPLICATE or request.prev_log_index < self.match):
             return False
         self.outstanding = None
@@ -217,8 +222,8 @@ class Progress:
         return True
 
     def fell_silent(self, request: AppendEntries | InstallSnapshot) -> bool:
-        """``request`` got no answer; returns whether it is still relevant."""
-        # In PROBE and SNAPSHOT, older appends are given up already, so their loss changes nothing.
+        """Handle a request that got no response; returns False if the request is stale."""
+        # In PROBE and SNAPSHOT, older appends have already been abandoned, so their loss changes nothing.
         if request is not self.outstanding and self.mode is not Mode.REPLICATE:
             return False
         self.outstanding = None
@@ -230,13 +235,13 @@ class Progress:
         return True
 
     def fell_behind(self) -> None:
-        """The entry at ``next`` is compacted away, and no snapshot may be sent yet."""
+        """Fall back to PROBE, because the follower needs a snapshot and none can be sent yet."""
         if self.mode is Mode.REPLICATE:
             self.mode = Mode.PROBE
             self.next = self.match + 1
             self.sent_commit = 0
 
     def back_off(self, now: int, longest: int) -> None:
-        """Wait before the next try: one tick, then twice as long each time, up to ``longest`` ticks."""
+        """Back off exponentially: wait one tick, then twice as long after each failure, up to ``longest`` ticks."""
         self.retry_at = now + min(1 << min(self.failures, 16), max(longest, 1))
         self.failures += 1

@@ -29,7 +29,7 @@ class Read(msgspec.Struct, frozen=True, gc=False):
 
 
 class ChangeKind(IntEnum):
-    """One-server membership changes; HashiCorp's names and meanings."""
+    """Single-server membership changes, with HashiCorp Raft's names and meanings."""
 
     ADD_VOTER = 0
     ADD_NONVOTER = 1
@@ -51,7 +51,7 @@ class ChangeMembership(msgspec.Struct, frozen=True, gc=False):
 
 
 class TransferLeadership(msgspec.Struct, frozen=True, gc=False):
-    """Hand leadership to ``target`` (None: the best one that answers)."""
+    """Hand leadership to ``target`` (None: the most up-to-date voter that responds)."""
 
     target: ServerId | None = None
 
@@ -64,7 +64,7 @@ Proposal: TypeAlias = Command | Barrier | Read | ChangeMembership | TransferLead
 
 
 class RefusalReason(StrEnum):
-    """Why a proposal was refused or abandoned.  ``LEADERSHIP_LOST`` alone leaves the outcome unknown."""
+    """Why a proposal was refused or abandoned.  Only ``LEADERSHIP_LOST`` leaves the outcome unknown."""
 
     NOT_LEADER = "node is not the leader"
     LEADERSHIP_LOST = "leadership lost while committing log"

@@ -18,7 +18,7 @@ def majority(voters: int) -> int:
 
 def is_quorum(agreeing: Collection[ServerId], voters: Sequence[ServerId]) -> bool:
     """Whether more than half of the voters agree.  An empty set is never a quorum, not even of zero voters."""
-    # A list instead of a generator, which takes longer: a leader counts in every tick.
+    # A list is faster than a generator, and a leader calls this on every tick.
     return sum([voter in agreeing for voter in voters]) >= majority(len(voters))
 
 
@@ -41,7 +41,7 @@ def committable(durable: Sequence[Index], first_of_term: Index) -> Index:
 
 
 def is_of_own_term(index: Index, first_of_term: Index) -> bool:
-    """Whether the entry may be committed by counting.
+    """Whether the entry is of the leader's term, so that it may be committed by counting replicas.
 
     An entry of an earlier term can still be replaced although a majority has it (figure 8).  It is committed together
     with the first entry of the leader's term after it.

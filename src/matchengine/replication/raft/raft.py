@@ -1,8 +1,8 @@
 """The ``Raft`` class, the only interface of the core: events, ticks and proposals in, ``Ready`` out.
 
 The core does no IO and has no clock, no threads and no random numbers of its own.  Each call of :meth:`Raft.step`,
-:meth:`Raft.tick` or :meth:`Raft.propose` changes the state at once and collects what has to be done.
-:meth:`Raft.ready` returns that; :meth:`Raft.advance` confirms that the driver has taken it over.
+:meth:`Raft.tick` or :meth:`Raft.propose` changes the state at once and accumulates work for the driver.
+:meth:`Raft.ready` returns that work; :meth:`Raft.advance` confirms that the driver has taken it.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ __all__ = ["Raft", "Rng", "Status", "bootstrap"]
 
 E = TypeVar("E", bound=Event)
 
-# Read after every event; in Python 3.11 a member of an enum costs several times as much to look up as a global.
+# These are read after every event, and in Python 3.11 an enum member is several times slower to look up than a global.
 _CANDIDATE: Final = Role.CANDIDATE
 _LEADER: Final = Role.LEADER
 
@@ -68,7 +68,7 @@ _LEADER: Final = Role.LEADER
 def bootstrap(configuration: Configuration) -> Restored:
     """The state in which every server of a new cluster starts: the configuration as entry 1 of term 1.
 
-    Raises ValueError for a configuration without a voter, or with empty or doubled names.
+    Raises ValueError for a configuration without a voter, or with empty or duplicate ids or addresses.
     """
     check_configuration(configuration)
     entry = Entry(1, 1, EntryType.CONFIGURATION, encode_configuration(configuration))
@@ -76,7 +76,7 @@ def bootstrap(configuration: Configuration) -> Restored:
 
 
 def _handler(event: type[E], handle: Callable[[E], None]) -> tuple[type, Callable[[Any], None]]:
-    """An item of the table of handlers; the type checker compares the two."""
+    """Pair an event type with its handler, so that the type checker verifies that they fit."""
     return event, handle
 
 
@@ -91,7 +91,7 @@ class Raft:
         self._ready: Ready | None = None
         #: For how many ticks committed entries have been ready for the state machine.
         self._apply_waited = 0
-        # A table, because a match statement over seven types takes several times as long, after every event.
+        # A dispatch table, because a match statement over the event types is several times slower, on every event.
         self._handlers = dict(
             (
                 _handler(Received, self._received),
@@ -126,7 +126,7 @@ class Raft:
 
     def propose(self, key: int, proposal: Proposal) -> None:
         """Propose something; its outcome appears in ``Ready`` under ``key``."""
-        # Without a call of ``_settle``, because no proposal changes the role.
+        # ``_settle`` is not needed here, because no proposal changes the role.
         leadership = self._leadership
         if leadership is None:
             self._propose_elsewhere(key, proposal)
@@ -147,7 +147,7 @@ class Raft:
                 self._core.outbox.done.append(Finished(key))
 
     def _propose_elsewhere(self, key: int, proposal: Proposal) -> None:
-        # There is no transfer to abort, which is what the caller wants.
+        # Only a leader can have a transfer running, so the abort trivially succeeds.
         if isinstance(proposal, AbortTransfer):
             self._core.outbox.done.append(Finished(key))
         else:
@@ -174,7 +174,7 @@ class Raft:
 
     def ready(self) -> Ready:
         """What the driver has to do now; the same object until :meth:`advance`."""
-        # Collected only once until it is taken over: a driver may ask again after an error without losing anything.
+        # Cached until ``advance``, so that a driver can ask again after an error without losing anything.
         if self._ready is None:
             self._ready = self._gather()
         return self._ready
@@ -185,11 +185,11 @@ class Raft:
 
     def _gather(self) -> Ready:
         core, outbox = self._core, self._core.outbox
-        # Appends are made as late as this, so that all proposals since the last call share them.
+        # Appends are built only now, so that all proposals since the last call are batched into them.
         if self._leadership is not None:
             self._leadership.flush()
         apply = core.log.take_apply() if self._is_apply_due else ()
-        # What did not fit into this batch has waited as long, and must not begin its wait again.
+        # Entries that did not fit into this batch have waited just as long, so keep the counter while any remain.
         if apply and not core.log.can_apply:
             self._apply_waited = 0
         ready = Ready(
@@ -222,9 +222,9 @@ class Raft:
     # --- roles -----------------------------------------------------------------------------
 
     def _settle(self) -> None:
-        """Make or drop the leadership if the event has changed the role."""
+        """Create or drop the ``Leadership`` if the event has won an election or ended this server's lead."""
         core = self._core
-        # Only after the event: a handler may give up the role while it still works on the leadership's peers.
+        # This runs after the handler, which may step down while it is still using the ``Leadership``.
         if core.role is _CANDIDATE and self._candidacy.is_won:
             core.become_leader()
             self._leadership = Leadership(core)
@@ -238,11 +238,12 @@ class Raft:
         event = identified(self._core, event)
         request = event.request
         if event.sender_address == self._core.config.address and (event.is_nameless or event.sender != self._core.id):
-            # To HashiCorp Raft the address identifies the server.  Following this one would redirect clients to here.
+            # The sender claims our address, which in HashiCorp Raft identifies a server.  If we followed the sender, we
+            # would redirect clients to ourselves.
             self._core.contradict(event.token, f"{event.sender_address} is the address of {self._core.id}")
             return
         if event.sender == self._core.id:
-            # We would follow it as if we led, and repeat to it the vote that we gave ourselves.
+            # The sender claims our id.  We would record ourselves as the leader, or grant the sender our own vote.
             self._core.contradict(event.token, f"another server calls itself {event.sender}")
             return
         match request:
@@ -258,10 +259,10 @@ class Raft:
                 self._timeout_now(event)
 
     def _timeout_now(self, event: Received) -> None:
-        """Stand for election at once if the leader asks for it (thesis section 3.10)."""
+        """Start an election at once if the leader asks for it (thesis section 3.10)."""
         core = self._core
-        # Any other server would cost the cluster its leader.  Its call does not count as a contradiction, because a
-        # leader that was deposed meanwhile may have made it.
+        # Only the leader may ask, or any server could force an election.  Such a call is not counted as a protocol
+        # violation, because it may come from a leader that was deposed in the meantime.
         if not may_hand_over(core, event):
             text = f"{event.sender!r} does not lead term {core.term}, so it cannot hand leadership over"
             core.outbox.fail(event.token, text)
@@ -278,7 +279,7 @@ class Raft:
                 if leadership is not None:
                     leadership.append_answered(peer, request, response)
                 else:
-                    self._unanswered(Unanswered(peer, request))  # it must still leave the window of requests in flight
+                    self._unanswered(Unanswered(peer, request))  # still frees its slot in the in-flight window
             case RequestVote() as request, RequestVoteResponse():
                 self._candidacy.vote_answered(peer, request, response)
             case RequestPreVote() as request, RequestPreVoteResponse():
@@ -291,7 +292,7 @@ class Raft:
                     self._unanswered(Unanswered(peer, request))
 
     def _leadership_of(self, asked: int, answered: int) -> Leadership | None:
-        """The leadership that sent the request, if it still lasts; a newer term in the answer ends it."""
+        """The ``Leadership`` that sent the request, if it is still current; a newer term in the response ends it."""
         # An answer with a term below the request's is invalid: a server that accepts a request has entered its term.
         if asked == answered == self._core.term:
             return self._leadership
@@ -302,7 +303,7 @@ class Raft:
         request, leadership = event.request, self._leadership
         match request:
             case RequestPreVote():
-                if event.too_old:  # it will still vote by the rules, so nothing is lost but the protection
+                if event.too_old:  # safe: the real vote still follows the rules
                     self._candidacy.pre_vote_granted(event.peer, request)
             case AppendEntries() | InstallSnapshot():
                 if leadership is not None and request.term == leadership.term:
@@ -316,7 +317,7 @@ class Raft:
         took = core.writes.stalled_for(core.now)  # before the write is counted as finished
         if took > core.pace.slowest:
             core.pace.written(took)
-        # First of all: what follows asks what is durable.
+        # Update the durable state first, because the calls below depend on it.
         core.writes.written(event.number, core.now)
         core.outbox.release(event.number)
         self._candidacy.written(event.number)
@@ -326,7 +327,7 @@ class Raft:
 
     def _applied(self, event: Applied) -> None:
         self._core.log.applied_to(event.index)
-        # The report may be the one that ends a restore, for which a leader waits.
+        # This report may complete a restore, and the leader is waiting for the InstallSnapshot response.
         self._installer.settle()
         if self._leadership is not None:
             self._leadership.applied()
@@ -340,7 +341,7 @@ class Raft:
     def _snapshot_taken(self, event: SnapshotTaken) -> None:
         core = self._core
         core.can_snapshot = True
-        # Only a leader sends entries, so only a leader has to keep more than usual.
+        # Only a leader sends entries, so only a leader keeps extra entries for lagging followers.
         needed = self._leadership.needed_from() if self._leadership else core.log.last_index + 1
         upto = core.log.compact(event.snapshot, core.config, needed)
         if upto is not None:

@@ -1,9 +1,12 @@
-"""Linearizable reads without the log (ReadIndex, thesis section 6.4).
+"""Linearizable reads that bypass the log (ReadIndex, thesis section 6.4).
+
+A leader may have been deposed without knowing it, so it confirms its leadership with a round of heartbeats before it
+serves a read.
 
 Rules of this file.  A read belongs to a round that begins after the read has arrived.  A round is confirmed once a
 majority of the voters has answered, in the current term, requests that were made after it began.  Many reads share a
-round.  Every request carries the number of the newest round, so any later one makes up for a lost heartbeat.  A
-read waits for the answers to earlier rounds only until the next tick.
+round.  Every request carries the number of the newest round, so any later one makes up for a lost heartbeat.
+Unconfirmed rounds delay a new round only until the next tick, unless there are ``MAX_ROUNDS`` of them.
 """
 
 from __future__ import annotations
@@ -14,9 +17,10 @@ import msgspec
 
 from matchengine.replication.raft.types import Index
 
-#: So many rounds begin without waiting for answers.  On a local network, more would only send more heartbeats.
+#: Up to this many rounds may be in flight without waiting for a tick.  On a local network, more would only add
+#: heartbeats.
 _PROMPT_ROUNDS = 2
-#: With one round for each tick of 10 ms, this fills a round trip of 320 ms.
+#: The limit on rounds in flight.  At one round per 10 ms tick, it covers a round trip of 320 ms.
 MAX_ROUNDS = 32
 
 
@@ -43,7 +47,7 @@ class ReadRounds:
         self._waiting.append(key)
 
     def tick(self) -> None:
-        """Let one more round begin, because the answers of distant voters would take a whole round trip."""
+        """Allow one more round, so that new reads need not wait a whole round trip to distant voters first."""
         self._has_waited = True
 
     @property
@@ -62,7 +66,7 @@ class ReadRounds:
         self.newest += 1
         self._has_waited = False
         self._rounds.append(_Round(self.newest, commit, tuple(self._waiting)))
-        # Later reads need a later round: the answers to this one may show a leadership that ended before they came.
+        # Later reads need a new round: this round's responses cannot prove that we still led when they arrived.
         self._waiting.clear()
 
     def confirm(self, number: int) -> list[tuple[int, Index]]:

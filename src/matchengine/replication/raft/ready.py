@@ -40,7 +40,7 @@ class Respond(msgspec.Struct, frozen=True, gc=False):
 
 
 class ReceiveSnapshot(msgspec.Struct, frozen=True, gc=False):
-    """Stream the bytes that belong to the call ``token`` to the snapshot store, then step ``SnapshotReceived``."""
+    """Stream the bytes that belong to the call ``token`` to the snapshot store, then report ``SnapshotReceived``."""
 
     token: int
     snapshot: SnapshotMeta
@@ -103,12 +103,12 @@ class Ready(msgspec.Struct, frozen=True):
     #: before ``Applied(restore.index)``.
     restore: SnapshotMeta | None = None
     receive: ReceiveSnapshot | None = None
-    #: What has become of proposals.
+    #: The outcomes of proposals.
     accepted: tuple[Accepted, ...] = ()
     refused: tuple[Refused, ...] = ()
     done: tuple[Finished, ...] = ()
     reads: tuple[ReadReady, ...] = ()
-    #: None if it has not changed.
+    #: The new role, term and leader; None if they have not changed.
     soft_state: SoftState | None = None
     #: A follower waits for a newer snapshot: take one if anything was applied since the last one.
     wants_snapshot: bool = False

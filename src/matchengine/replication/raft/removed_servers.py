@@ -1,10 +1,9 @@
-"""Servers that were removed, to which the leader replicates until they know it.
+"""Keeps replicating to removed servers until they learn of their removal.
 
-A server that knows that its removal is committed does not stand for election.  One that does not know it would ask for
-votes for ever.
+A removed server that never learns that its removal is committed would time out and request votes forever.
 
 Rules of this file.  These servers are not members: they do not count for commits, reads or the lease.  Replication to
-one ends when it holds the entry of its removal and knows that it is committed, or at its deadline.
+such a server ends when it holds the entry that removes it and knows that the entry is committed, or at its deadline.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ class _Removed(msgspec.Struct, frozen=True, gc=False):
 
 
 class RemovedServers:
-    """The removed servers that do not know it yet, by id.  Times are in ticks."""
+    """The removed servers that have not learned of their removal yet, by id.  Times are in ticks."""
 
     __slots__ = ("servers",)
 
@@ -36,7 +35,7 @@ class RemovedServers:
 
     def begin(self, progress: Progress, removal: Index, until: int) -> None:
         """Continue to replicate to a removed server up to the entry ``removal``, unless it is far behind."""
-        # It may ask for votes then, but the members ignore that (see ``voting.py``).
+        # A server that is not told may keep requesting votes, but the members refuse them (see ``voting.py``).
         if progress.mode is Mode.REPLICATE:
             self.servers[progress.server.id] = _Removed(progress, removal, until)
 
@@ -57,7 +56,7 @@ class RemovedServers:
             del self.servers[server_id]
 
     def end(self, server_id: ServerId) -> None:
-        """The server is a member again."""
+        """Stop tracking a server that has been added again."""
         self.servers.pop(server_id, None)
 
     def tick(self, now: int) -> None:

@@ -1,6 +1,6 @@
 """What a leader sends to one follower, and when (section 5.3; pipelining: thesis section 10.2.1).
 
-What the leader knows of the follower is in ``progress.py``, with the table of its states.
+The leader's view of the follower, and its state table, are in ``progress.py``.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from matchengine.replication.raft.types import SnapshotMeta
 #: How many heartbeats to one follower may be in flight.  Several, because one lost call must not look like a lost
 #: leader; not more, because calls to a dead server would pile up.
 MAX_HEARTBEATS = 8
-# Read for every follower after every event; in Python 3.11 a member of an enum is slower to look up than a global.
+# These are read for every follower after every event; in Python 3.11 an enum member is slower to look up than a global.
 _REPLICATE: Final = Mode.REPLICATE
 _SINGLE: Final = SearchPhase.SINGLE
 _EXHAUSTED: Final = SearchPhase.EXHAUSTED
-#: After this many failed attempts the newest snapshot is sent although the follower may have applied more.  With the
-#: pauses between the attempts that is at least a third of a second.
+#: After this many failed attempts the newest snapshot is sent although the follower may have applied more.  With
+#: backoff, these attempts take at least a third of a second.
 _ATTEMPTS_BEFORE_OLDER_SNAPSHOT: Final = 6
 
 
@@ -38,15 +38,16 @@ def is_due(core: Core, progress: Progress) -> bool:
         return False  # the window is full
     if progress.next > core.log.last_index:
         return _news_is_due(core, progress)
-    # Small appends wait while others are in flight: what arrives meanwhile shares one request and one sync of the disk.
-    # They do not wait for the commit index alone, which needs no sync.  Between distant servers it leaves with each
-    # commit, and a client's next command would take two round trips.
+    # Coalesce small appends while others are in flight: entries that arrive meanwhile share one request and one fsync.
+    # An in-flight request that carries only the commit index needs no fsync and holds nothing back.  Between distant
+    # servers one follows every commit, so waiting for it would cost a client's next command a second round trip.
     has_room = progress.inflight_requests < config.max_partial_requests or not progress.has_entries_in_flight
     # A distant follower's answer would take a whole round trip, so the wait ends with the next tick.
     has_waited = core.now > progress.last_append
     if (has_room or has_waited) and not entries_can_wait(core, progress):
         return True
-    # A full one never waits.  A spare follower would get only one per lag, and fall further and further behind.
+    # A full request is never deferred.  Otherwise a spare follower would get only one request per ``max_lag_ticks``,
+    # and fall further and further behind.
     return _fills_a_request(core, progress)
 
 
@@ -61,38 +62,38 @@ def _fills_a_request(core: Core, progress: Progress) -> bool:
 def _news_is_due(core: Core, progress: Progress) -> bool:
     """Whether to send the commit index alone, because there are no entries that would carry it."""
     silence = core.now - progress.last_append
-    # An append without entries proves the log up to here, and its commit index goes no further (see ``_send_entries``).
+    # An empty append proves a match only up to ``next - 1``, which caps its commit index (see ``_send_entries``).
     if min(core.log.commit, progress.next - 1) > progress.sent_commit:
         return silence >= commit_interval(core, progress)
-    # A known one is repeated from time to time: a follower that restarted has forgotten it, and its answers to
-    # heartbeats do not show that.
+    # Resend an unchanged commit index periodically: a follower forgets it when it restarts, and heartbeat responses do
+    # not reveal that.
     return silence >= core.ticks.heartbeat_timeout // 2
 
 
 def replicate(core: Core, progress: Progress, read_round: int) -> None:
     """Send what is due: at most a window of appends, or one snapshot; afterwards nothing is due."""
-    # Bounded by the window, so that no state of a follower can keep the leader here.
+    # The loop is bounded by the window, so that no follower state can make the leader spin here.
     for _ in range(core.config.max_inflight_requests):
         if not is_due(core, progress):
             return
         prev = progress.next - 1
         prev_term = None if progress.search.phase is _EXHAUSTED else core.log.term(prev)
         if prev_term is None:
-            # The consistency check needs the term before the first entry.  Where that is compacted away, or no place
-            # agrees, only a snapshot brings the follower on (section 7).
+            # The consistency check needs the term before the first entry.  If that entry is compacted away, or the logs
+            # match nowhere, the follower needs a snapshot (section 7).
             _send_snapshot_or_wait(core, progress)
             return
         _send_entries(core, progress, prev, prev_term, read_round)
 
 
 def asks_anew(core: Core, progress: Progress, rejected: AppendEntries, *, was_probe: bool) -> bool:
-    """Whether the next request differs from the rejected one, so that it may be sent without a pause."""
+    """Whether the next request differs from the rejected one, so that it may be sent without backoff."""
     log = core.log
     if log.snapshot is not None and (
         progress.search.phase is _EXHAUSTED or log.term(progress.next - 1) is None  # a snapshot comes next
     ):
-        # One that the follower has installed already does not help it: HashiCorp Raft keeps entries that conflict with
-        # a snapshot, and only a snapshot that ends after its log replaces them.
+        # Resending a snapshot that the follower has already installed does not help: HashiCorp Raft keeps entries that
+        # conflict with a snapshot, and only a snapshot that ends beyond its log replaces them.
         return log.snapshot.index > progress.match
     # A follower that always refuses would otherwise get the same request again and again, as fast as it answers.
     return not was_probe or progress.next <= rejected.prev_log_index
@@ -100,12 +101,12 @@ def asks_anew(core: Core, progress: Progress, rejected: AppendEntries, *, was_pr
 
 def _send_entries(core: Core, progress: Progress, prev: int, prev_term: int, read_round: int) -> None:
     config = core.config
-    # The second pass of a search tries every place, so it sends no entries along.  An empty append after 0 would be a
-    # heartbeat, which does not test the log.
+    # The second pass of a search probes every index, so its probes carry no entries.  The exception is ``prev`` 0,
+    # where an empty append would be a heartbeat, which skips the consistency check.
     is_bare = progress.search.phase is _SINGLE and prev > 0
     entries = () if is_bare else core.log.batch(prev + 1, config.max_append_entries, config.max_append_bytes)
-    # Not the whole commit index: a follower on HashiCorp Raft commits up to its own last entry, which may be another
-    # leader's.  It must not hear of more than this request proves.
+    # Cap the commit index at the last entry that this request proves to match.  A HashiCorp Raft follower commits up to
+    # its own last entry, which may come from another leader.
     commit = min(core.log.commit, prev + len(entries))
     request = AppendEntries(core.term, prev, prev_term, entries, commit, progress.session, read_round)
     progress.sent(request, core.now)
@@ -115,23 +116,24 @@ def _send_entries(core: Core, progress: Progress, prev: int, prev_term: int, rea
 def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
     """Send the newest snapshot, or ask the state machine for a newer one, for which the follower waits."""
     snapshot = core.log.snapshot
-    # HashiCorp Raft restores a snapshot even if it is older than what it has applied, which takes its state back.
+    # HashiCorp Raft restores a snapshot even if it is older than what it has applied, which rolls its state back.
     if snapshot is not None and (
         snapshot.index >= progress.may_have_applied or _no_newer_will_come(core, progress, snapshot)
     ):
         _send_snapshot(core, progress, snapshot)
     else:
         core.outbox.wants_snapshot = core.can_snapshot  # each attempt pauses the state machine
-        progress.fell_behind()  # leaves REPLICATE, where no pause is kept
+        progress.fell_behind()  # leaves REPLICATE, which ignores the backoff
         progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
 
 
 def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) -> bool:
-    """Whether waiting for a newer snapshot has no end: the machine makes none, or nothing more is committed.
+    """Whether waiting for a newer snapshot is futile: snapshots fail, or nothing newer has been committed.
 
-    The latter happens when the others have no majority without this follower.  A server of this backend that refuses
-    everything has applied nothing after the snapshot.  One of HashiCorp Raft may be taken back by it, but it applies
-    what follows again, while without the snapshot it would stand still, and perhaps the cluster too.
+    Commits stop when there is no quorum without this follower, so the older snapshot is sent after all.  That is safe
+    for a native follower: if it rejects every append, it has applied nothing beyond the snapshot.  A HashiCorp Raft
+    follower may be rolled back, but then reapplies the later entries; without the snapshot it would be stuck, and
+    perhaps the cluster too.
     """
     is_last = not core.can_snapshot or core.log.commit <= snapshot.index
     return is_last and progress.failures >= _ATTEMPTS_BEFORE_OLDER_SNAPSHOT
@@ -144,8 +146,8 @@ def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> No
 
 
 def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
-    """Send an empty append: it keeps the follower from standing, and its answer confirms ``read_round``."""
-    # Each round of reads has a place of its own, or the rounds of one long round trip would take all places.
+    """Send a heartbeat: it resets the follower's election timer, and its response confirms ``read_round``."""
+    # Each unconfirmed read round gets an extra slot; otherwise, on a slow link, the rounds would use up all slots.
     unanswered_rounds = min(max(read_round - progress.acked_round, 0), MAX_ROUNDS)
     if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS + unanswered_rounds:
         progress.heartbeats_sent_at.append(core.now)
@@ -154,23 +156,23 @@ def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
 
 
 # --- deferred replication ------------------------------------------------------------------
-# Work for which no commit waits is put off while small appends follow each other closely.  An append, its sync and its
-# answer cost the same for one entry as for many.  So:
+# An append, its fsync and its response cost about the same for one entry as for many.  So while small appends follow
+# each other closely, work that no commit depends on is deferred and batched:
 #
-# * non-voters, and voters that a majority does not need, get their entries together;
-# * voters that a majority does not need get one heartbeat for many rounds of reads, also without appends;
+# * non-voters, and voters that a majority does not need, get their entries in batches;
+# * voters that a majority does not need get one heartbeat for many rounds of reads, even without appends;
 # * a new commit index waits for the next entries, which carry it;
 # * a follower acknowledges new entries before it applies older ones.
 #
-# Nothing is put off for more than ``max_lag_ticks``, and no more than ``max_lag_bytes`` of entries.  To the other
-# servers this looks like a slow network or state machine, so safety does not depend on it.
+# Nothing is deferred for longer than ``max_lag_ticks``, and at most ``max_lag_bytes`` of entries are deferred.  To the
+# other servers this looks like a slow network or state machine, so safety does not depend on it.
 
 
 def mark_spares(voters: list[Progress], needed: int) -> None:
-    """Sort the followers by their logs, and mark those after the ``needed`` ones as spare.
+    """Sort the voters by match index, highest first, and mark all but the first ``needed`` as spare.
 
-    Of two with the same log, the one that acknowledged it first stays in front.  A spare one takes the place of a
-    slower or silent one with its next acknowledgement.
+    The sort is stable, so on a tie the voter that acknowledged first stays ahead.  A spare voter replaces a slower or
+    silent voter as soon as it acknowledges a higher index.
     """
     voters.sort(key=lambda progress: -progress.match)
     for place, progress in enumerate(voters):
@@ -180,7 +182,8 @@ def mark_spares(voters: list[Progress], needed: int) -> None:
 def ask_for_confirmation(core: Core, voters: list[Progress], needed: int, read_round: int) -> None:
     """Send a heartbeat to the ``needed`` voters that have confirmed the latest rounds, and soon to the others.
 
-    If one of the first is slow or silent, the heartbeat of another confirms the round, and that one takes its place.
+    If a chosen voter is slow or silent, another voter's deferred heartbeat confirms the round, and that voter is chosen
+    next time.
     """
     lag = core.config.max_lag_ticks
     quickest = sorted(voters, key=lambda progress: (-progress.acked_round, progress.is_spare))[:needed]
@@ -192,7 +195,7 @@ def ask_for_confirmation(core: Core, voters: list[Progress], needed: int, read_r
 
 
 def entries_can_wait(core: Core, progress: Progress) -> bool:
-    """Whether the entries that this follower has not been sent can wait for more."""
+    """Whether this follower's unsent entries may be deferred, to be batched with later ones."""
     return (
         progress.is_spare
         and core.now - progress.last_append < core.config.max_lag_ticks
@@ -201,13 +204,13 @@ def entries_can_wait(core: Core, progress: Progress) -> bool:
 
 
 def commit_interval(core: Core, progress: Progress) -> int:
-    """The ticks after the last append from which a new commit index is sent alone."""
+    """How many ticks after the last append a new commit index is sent in a request of its own."""
     interval, lag = core.ticks.commit_interval, core.config.max_lag_ticks
     return max(interval, lag) if progress.append_gap <= lag else interval
 
 
 def apply_can_wait(core: Core, waited: int) -> bool:
-    """Whether a follower has an acknowledgement to give first, although committed entries have ``waited`` for ticks."""
+    """Whether a follower may defer applying, to acknowledge new entries first; it has deferred ``waited`` ticks."""
     log = core.log
     return (
         waited < core.config.max_lag_ticks

@@ -58,35 +58,37 @@ PROFILES = {FAST.name: FAST, HASHICORP.name: HASHICORP}
 
 
 class RaftConfig(msgspec.Struct, frozen=True):
-    """One server's settings; most bounds are on entries or requests, and on bytes."""
+    """One server's settings.  Most limits come in pairs: a count of entries or requests, and a size in bytes."""
 
     id: ServerId
     address: str
     timing: Timing = FAST
-    #: One append.  A follower's disk syncs once for it, so larger ones cost fewer syncs and more latency.
+    #: Limits for one append.  The follower syncs once per append, so larger appends mean fewer syncs but more latency.
     max_append_entries: int = 64
     max_append_bytes: int = 1024 * 1024
-    #: Unanswered appends per follower.
+    #: The in-flight window: limits for the unanswered appends to one follower.
     max_inflight_requests: int = 32
     max_inflight_bytes: int = 8 * 1024 * 1024
-    #: While this many appends are unanswered, a partial one waits for the next tick, so that more entries can join it.
+    #: While this many appends are unanswered, an append that is not full waits for the next tick, so that more entries
+    #: can join it.
     max_partial_requests: int = 1
-    #: While small appends follow each other closely, work for which no commit waits is delayed up to this many ticks,
-    #: and then done together; ``replication.py`` lists it.  Entries of more bytes are never put off.
+    #: While small appends follow each other closely, work that no commit depends on is deferred for up to this many
+    #: ticks and batched (see ``replication.py``).  More than ``max_lag_bytes`` of entries are never deferred.
     max_lag_ticks: int = 0
     max_lag_bytes: int = 32 * 1024
-    #: What ``propose`` accepts beyond the commit index.
+    #: Limits for uncommitted entries, beyond which ``propose`` refuses.
     max_uncommitted_entries: int = 64 * 1024
     max_uncommitted_bytes: int = 64 * 1024 * 1024
     max_entry_bytes: int = MAX_ENTRY_BYTES
     max_waiting_changes: int = 16
-    #: What may wait for the state machine before no more is accepted from a leader.
+    #: Limits for committed but unapplied entries, beyond which a follower refuses new entries (backpressure).
     max_unapplied_entries: int = 64 * 1024
     max_unapplied_bytes: int = 64 * 1024 * 1024
-    #: What stays in the log after a snapshot for followers that lag a little.
+    #: How much of the log is kept after a snapshot, for followers that lag a little.
     trailing_entries: int = 10240
     trailing_bytes: int = 8 * 1024 * 1024
-    #: The same for a follower that is catching up; it has to outlast the time that a snapshot takes to be installed.
+    #: The larger limit for a follower that is catching up.  It must cover the entries appended while a snapshot
+    #: installs.
     max_trailing_bytes: int = 48 * 1024 * 1024
 
     def __post_init__(self) -> None:
@@ -98,7 +100,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in Timing.__struct_fields__[1:]:
             _check_at_least(1, f"timing.{name}", getattr(t, name))
         for name in self.__struct_fields__[3:]:
-            # Nothing has to stay after a snapshot, or to lag.  Any other bound of 0 would let nothing through.
+            # 0 is valid for the trailing and lag limits.  Any other limit of 0 would block all progress.
             _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
         # With longer ticks, half a heartbeat timeout may be 0 ticks.  Then the commit index would always be due again.
         if t.tick_ms > t.heartbeat_interval_ms:

@@ -20,11 +20,11 @@ class PeerStatus(msgspec.Struct, frozen=True):
     session: int
     inflight_requests: int
     inflight_bytes: int
-    #: How many ticks ago it answered.
+    #: How many ticks ago the follower last responded.
     last_contact: int
     #: For how many ticks appends have been in flight without an answer.
     unanswered_for: int
-    #: Whether it has answered within the election timeout that is in force.
+    #: Whether the follower has responded within the current election timeout.
     is_heard: bool
 
 
@@ -51,16 +51,16 @@ class ServerStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Status(ServerStatus, frozen=True, kw_only=True):
-    """What only the core knows, in addition."""
+    """The common status, plus the details that only the native core reports."""
 
     durable_index: Index
     committed_configuration: Configuration
     committed_configuration_index: Index
     #: How many ticks ago a leader was heard; 0 for the leader itself.
     last_contact: int
-    #: For how many ticks the disk has had a write to do and has finished none.
+    #: For how many ticks a write has been pending without any write completing.
     disk_stalled_for: int
-    #: How many requests came that no correct cluster sends.
+    #: How many requests violated the protocol.
     contradictions: int
     peers: tuple[PeerStatus, ...] = ()
     uncommitted_bytes: int = 0

@@ -1,4 +1,4 @@
-"""What the term of a message does, before anything else in the message counts (section 5.1).
+"""How a server reacts to a message's term, before it looks at anything else in the message (section 5.1).
 
     message                            its term is below ours            its term is above ours
     AppendEntries, InstallSnapshot     refused; the answer has our term  entered, as a follower of the sender
@@ -7,8 +7,8 @@
     TimeoutNow                         (has none)                        (has none)
     any response                       ignored                           entered, as a follower; the leader is unknown
 
-Besides this only a candidate changes its term: it enters the next one (``Core.become_candidate``).  In all cases
-``Core`` gathers term and vote for the disk, and holds back every message that claims them until they are durable.
+The only other change of term is a candidate's increment (``Core.become_candidate``).  In all cases ``Core`` queues term
+and vote for the disk, and holds back every message that relies on them until they are durable.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ def enter_if_newer(core: Core, term: Term) -> bool:
 
 
 def follow_sender(core: Core, received: Received, request: AppendEntries | InstallSnapshot) -> bool:
-    """Follow the leader that sent ``request``; False if it does not lead, and then the call is answered."""
+    """Follow the sender of ``request``; if it cannot be the current leader, answer the call and return False."""
     if request.term < core.term:
         _refuse_deposed(core, received, request)
         return False
     if request.term == core.term and core.role is Role.LEADER:
-        # One term has one leader (section 5.2).  To follow the other one would hide that the rule is broken.
+        # A term has at most one leader (section 5.2).  Following the sender would hide that this rule was violated.
         core.contradict(received.token, f"{core.id} is the leader of term {core.term} itself")
         return False
     if request.term == core.term and contradicts_leader(core, received):
-        # Another cluster may have the same terms and even the same first entries, as after a second founding.
+        # The sender may be of another cluster: one that was bootstrapped again has the same terms and first entries.
         core.contradict(received.token, f"{core.leader_of_term} is the leader of term {core.term}")
         return False
-    # A candidate gives up in its own term as well, because the sender has won it (section 5.2).
+    # A candidate steps down even in its own term, because the sender has won the election (section 5.2).
     if request.term > core.term or core.role is not Role.FOLLOWER or core.leader_id != received.sender:
         core.follow(request.term, received.sender, received.sender_address)
         core.leader_is_nameless = received.is_nameless
@@ -67,7 +67,7 @@ def _refuse_deposed(core: Core, received: Received, request: AppendEntries | Ins
 
 
 # --- senders -------------------------------------------------------------------------------
-# Who sent a request.
+# Identifying the sender of a request.
 #
 # HashiCorp Raft announces its id in every header since 1.3.7.  Older servers announce only their address, in the field
 # ``leader`` or ``candidate`` of the request, and nothing at all in TimeoutNow.
@@ -77,10 +77,10 @@ _NO_ID: Final = "\0"
 
 
 def identified(core: Core, received: Received) -> Received:
-    """The same call with its sender's id, if only the address was announced.
+    """Return ``received`` with the sender's id filled in, if the sender announced only its address.
 
-    The id is that of the member with this address, or of the current leader.  For any other server the address takes
-    the place of the id.
+    The id is looked up by address, among the members and then the current leader.  For an unknown server, the address
+    stands in for the id.
     """
     address = received.sender_address
     if received.sender or not address:
@@ -103,7 +103,7 @@ def ballot_name(received: Received) -> ServerId:
 def may_hand_over(core: Core, received: Received) -> bool:
     """Whether a TimeoutNow comes from the leader of the current term, even if this server no longer follows it.
 
-    One without a sender is taken to be the leader's if that leader does not announce an id either.
+    A TimeoutNow without a sender is attributed to the leader if that leader does not announce an id either.
     """
     if not core.leader_of_term:
         return False
@@ -112,7 +112,7 @@ def may_hand_over(core: Core, received: Received) -> bool:
 
 def contradicts_leader(core: Core, received: Received) -> bool:
     """Whether the sender claims to lead the current term, of which another server is known to be the leader."""
-    # This cannot be told without an id: the name that such a server is given here may change with the configuration.
+    # Without ids there is no telling: the name that we derive from an address may change with the configuration.
     if received.is_nameless or core.leader_is_nameless:
         return False
     return core.leader_of_term not in ("", received.sender)

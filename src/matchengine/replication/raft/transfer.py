@@ -14,7 +14,7 @@ from matchengine.replication.raft.types import Index
 
 
 class Transfer:
-    """One running transfer.  The leadership owns it, so none can be left over from an earlier term."""
+    """A transfer in progress.  ``Leadership`` owns it, so it cannot outlive its term."""
 
     __slots__ = ("_asked_at", "_core", "deadline", "key", "target")
 
@@ -24,13 +24,13 @@ class Transfer:
         self._asked_at = -1
         self.key = key
         self.target = target.server.id
-        # About as long as an election takes; then clients are served again (thesis section 3.10).
-        # A distant target needs one round trip to acknowledge the log, and another until its request for votes arrives.
+        # Abort after about one election timeout, so that clients are served again (thesis section 3.10).  A distant
+        # target needs one round trip to acknowledge the log, and another until its RequestVote arrives.
         self.deadline = core.now + core.pace.election_timeout + 2 * target.round_trip
 
     def go_on(self, progress: Progress, last_index: Index) -> None:
         """Send TimeoutNow once the target holds the whole log; again on the next tick if the call failed."""
-        # With fewer entries it would lose the election that it is asked to hold (section 5.4.1).
+        # A target that lacks entries could lose the election (section 5.4.1).
         if progress.match == last_index and self._asked_at < 0:
             self._asked_at = self._core.now
             self._core.outbox.send(progress.server, TimeoutNow())
@@ -46,7 +46,7 @@ class Transfer:
 
 
 def best_target(core: Core, peers: Iterable[Progress]) -> Progress | None:
-    """The voter with the longest match among those that answer, otherwise among all; None without a voter."""
+    """The voter with the highest match index, preferring responsive voters; None if there is no other voter."""
     voters = [p for p in peers if p.is_voter]
     # A server that has just died may be the furthest ahead.  Choosing it would cost a whole timeout.
     return max(voters, key=lambda p: (core.now - p.last_contact <= core.pace.lease, p.match), default=None)

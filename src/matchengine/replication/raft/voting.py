@@ -19,40 +19,40 @@ Ballot: TypeAlias = RequestVote | RequestPreVote
 
 
 def answer_vote(core: Core, received: Received, request: RequestVote) -> None:
-    """Grant or refuse a vote; a newer term is entered only for a candidate that may disturb us."""
+    """Grant or refuse a vote.  The candidate's newer term is adopted only if ``_may_disturb`` allows it."""
     candidate = received.sender
     granted = False
     if _may_disturb(core, candidate, request, override=request.leadership_transfer):
-        # First of all, because the vote is free again in a newer term.
+        # Adopt the term first, because a new term clears our vote.
         enter_if_newer(core, request.term)
         # The same candidate may ask twice, because the first answer may be lost.
         is_free = core.voted_for in ("", ballot_name(received))
         granted = request.term == core.term and is_free and _deserves_vote(core, candidate, request)
     if granted:
         core.vote(ballot_name(received))
-        core.hear()  # give the candidate time to win before this server stands itself (section 5.2)
+        core.hear()  # reset the election timer, to give the candidate time to win (section 5.2)
     core.respond(received.token, RequestVoteResponse(core.term, granted))
 
 
 def answer_pre_vote(core: Core, received: Received, request: RequestPreVote) -> None:
-    """Answer whether a vote would be granted; nothing changes here, neither term nor vote nor timer."""
+    """Answer whether a vote would be granted; our term, vote and election timer stay unchanged."""
     candidate = received.sender
     granted = (
         _may_disturb(core, candidate, request, override=False)
         and request.term >= core.term
         and _deserves_vote(core, candidate, request)
     )
-    # With the proposed term, as HashiCorp Raft answers, although this server has not entered it.
+    # Echo the proposed term, as HashiCorp Raft does, although this server has not entered it.
     core.respond(received.token, RequestPreVoteResponse(max(request.term, core.term), granted))
 
 
 def _may_disturb(core: Core, candidate: ServerId, request: Ballot, *, override: bool) -> bool:
-    """Whether a candidate may cost the cluster its leader (thesis section 4.2.3).
+    """Whether to consider a candidate at all, given that it could disrupt a working leader (thesis section 4.2.3).
 
-    Members may not while a leader is heard, unless that leader itself asks (``override``: it hands its leadership
-    over).
+    Leader stickiness: candidates are refused while we hear from a leader, unless that leader is transferring its
+    leadership (``override``).
     """
-    # A server that is not a member could have been removed, and would ask for ever.
+    # A non-member may be a removed server, which would keep requesting votes forever.
     if not candidate or not (core.membership.knows(candidate) or _may_know_better(core, request)):
         return False
     # The leader that we follow asks for votes only after it has stepped down.
@@ -69,9 +69,9 @@ def _deserves_vote(core: Core, candidate: ServerId, request: Ballot) -> bool:
 
 
 def _may_know_better(core: Core, request: Ballot) -> bool:
-    """Whether the candidate's log is newer than ours, and so may hold a configuration that lets it stand.
+    """Whether the candidate's log is newer than ours, and so may hold a configuration in which it is a voter.
 
     HashiCorp Raft refuses these candidates as well.  That can leave a cluster without any server that is able to win.
-    In the paper (thesis section 4.1) a voter does not consult its own configuration at all.
+    In the thesis (section 4.1), a voter does not consult its own configuration at all.
     """
     return (request.last_log_term, request.last_log_index) > (core.log.last_term, core.log.last_index)

@@ -1,4 +1,7 @@
-"""Writes to the local disk: what the next one will hold, and what is durable once the pending ones have finished.
+"""Tracks writes to the local disk: the changes batched for the next write, and the writes still pending.
+
+Writes complete asynchronously, and the log may be truncated in the meantime.  The core has to know which write makes an
+entry, term or vote durable, because messages that rely on them wait for that write.
 
 Rules of this file.  Writes are numbered without gaps.  The *current* write has not been handed out yet and gathers
 changes until it is.  A pending write makes the entries up to its ``upto`` durable.  A truncation lowers ``upto``, so
@@ -51,7 +54,7 @@ class Writes:
         #: The last entry that the disk has been given.
         self._handed_upto: Index = log.last_index
         self._hard_state: HardState | None = None
-        #: The write with the newest term and vote, and the one with the newest term; 0 if they are durable.
+        #: The numbers of the writes that hold the latest change of term or vote, and of the term alone; 0 once durable.
         self._hard_number = 0
         self._term_number = 0
         #: Parts of the current write.
@@ -74,13 +77,13 @@ class Writes:
         for pending in self._pending:
             pending.upto = min(pending.upto, index - 1)
         if index <= self._handed_upto:  # otherwise the disk never got the entries
-            # A write truncates once, and the lowest index includes the other truncations.
+            # A write has only one truncation, and the lowest index subsumes the others.
             self._truncate_from = index if self._truncate_from is None else min(index, self._truncate_from)
             self._handed_upto = index - 1
 
     def reset(self, snapshot: SnapshotMeta) -> None:
         """The log was dropped and continues after ``snapshot``."""
-        # Whatever they write belongs to the log that was dropped.
+        # The pending writes belong to the discarded log, so they make no entry of the new log durable.
         for pending in self._pending:
             pending.upto = 0
         self._reset = snapshot
@@ -111,7 +114,7 @@ class Writes:
         log = self._log
         entries = log.slice(self._handed_upto + 1, log.last_index)
         write = Write(self.current, self._hard_state, self._reset, self._truncate_from, entries, self._compact_to)
-        # Also a write without entries shows that the whole log is durable, because writes are performed in their order.
+        # Writes complete in order, so even a write without entries makes the whole log up to here durable.
         self._pending.append(_Pending(self.current, log.last_index, now))
         self._handed_upto = log.last_index
         self._hard_state = self._reset = None
@@ -127,7 +130,7 @@ class Writes:
         while self._pending and self._pending[0].number <= number:
             # A truncation or a reset may have lowered ``upto`` below what is durable already.
             self._log.durable = max(self._log.durable, self._pending.popleft().upto)
-        # A later write may hold a newer term or vote, and messages that claim those must still wait for it.
+        # A later write may hold a newer term or vote, and messages that rely on them must still wait for it.
         if self._hard_number <= number:
             self._hard_number = 0
         if self._term_number <= number:
@@ -152,6 +155,6 @@ class Writes:
         return self.current
 
     def stalled_for(self, now: int) -> int:
-        """For how many ticks the disk has had a write to do and has finished none; 0 without a pending one."""
-        # Not the age of the oldest write: that one may have waited behind others, on a disk that is slow but works.
+        """For how many ticks a write has been pending without any write completing; 0 if none is pending."""
+        # The oldest write's age would mislead: it may have been queued behind others, on a slow but working disk.
         return now - max(self._pending[0].since, self._finished_at) if self._pending else 0
