@@ -1,4 +1,4 @@
-"""Sends AppendEntries to one peer, in order; a peer that stops answering ends the stream."""
+"""Sends AppendEntries to one peer, in order, over a pipelined stream that is cancelled if the peer goes silent."""
 
 from __future__ import annotations
 
@@ -30,10 +30,11 @@ MAX_WAITING: Final = 128
 
 
 class Appender:
-    """Sends single requests until one is answered, then a pipeline of requests until it breaks.
+    """Probes the peer with unary calls until one is answered, then pipelines requests on a stream until it breaks.
 
-    Only the oldest request is timed, from the last answer on, so its wait behind other requests does not count.  Its
-    limit is a :class:`~matchengine.util.link_timeout.LinkTimeout` that begins at ``silence_s``.
+    Only the oldest request has a deadline.  Its clock starts no earlier than the previous response, so time spent
+    queued behind other requests does not count.  The timeout is a :class:`~matchengine.util.link_timeout.LinkTimeout`
+    that starts at ``silence_s``.
     """
 
     def __init__(
@@ -90,7 +91,7 @@ class Appender:
                 await self._pipeline()
 
     async def _probe(self) -> bool:
-        """Send a single request; returns whether it was answered."""
+        """Send the next request as a unary call; returns whether it was answered."""
         pending = await self._next()
         limit_s = self._timeout.limit_s(_size_of(pending))
         try:
@@ -108,7 +109,8 @@ class Appender:
     async def _pipeline(self) -> None:
         """Send requests until the stream ends.
 
-        Waiting requests are reported after the last read, so that a late answer is not matched to a newer request.
+        Pending requests are failed only after the reader has stopped, so that a late response cannot be matched to a
+        newer request.
         """
         stream = self._stream = self._stub.AppendEntriesPipeline()
         tasks = (self._loop.create_task(self._read(stream)), self._loop.create_task(self._write(stream)))
@@ -167,7 +169,7 @@ class Appender:
             pending.unanswered()
 
     def _check_oldest(self) -> None:
-        """End the stream if its oldest request is overdue; single requests have a deadline in gRPC."""
+        """Cancel the stream if its oldest request is overdue; unary calls have a gRPC deadline instead."""
         self._deadline_timer = None
         if self.idle:
             return
@@ -177,7 +179,7 @@ class Appender:
         if due <= now and self._stream is not None:
             self._timeout.expired()
             self._stream.cancel()
-        # A large request may be answered early, and the small one after it is then due sooner.
+        # Check again within ``silence_s``: a large request may be answered early, and the next may have less time.
         latest = now + self._silence_s
         self._deadline_timer = self._loop.call_at(min(due, latest) if due > now else latest, self._check_oldest)
 

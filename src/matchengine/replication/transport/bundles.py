@@ -1,10 +1,11 @@
-"""The messages of a command stream travel in bundles: compressed, and several in one message of gRPC.
+"""Coalesces the messages of a command stream into bundles: several compressed messages in one gRPC message.
 
-A message costs both ends about as much as the matching of a thousand orders.  Requests that arrive together also share
+A gRPC message costs both ends about as much as matching a thousand orders.  Requests that arrive together also share
 their appends and syncs.  ``proto/matchengine/v1/machine.proto`` describes the fields.
 
-Rules of this file.  Messages keep their order.  None waits for others to come: a bundle has those that were written in
-the same turn of the loop, or while the bundle before was sent.  Only an end that has said so gets bundles.
+Rules of this file.  Messages keep their order.  No message is delayed to fill a bundle: a bundle holds the messages
+written in the same iteration of the event loop, or while the previous bundle was being sent.  Bundles are sent only to
+an end that has announced support for them.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from google.protobuf.message import DecodeError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.util.compression import compress, decompress
 
-#: The largest request and the largest response in a bundle: a full batch, and a slice of an answer.
+#: The largest request (a full batch) and the largest response (one slice of an answer) that may go into a bundle.
 MAX_REQUEST_BYTES: Final = 64 * 1024
 MAX_RESPONSE_BYTES: Final = 512 * 1024
 #: The most messages in a bundle.
 MAX_MESSAGES: Final = 16
 #: A bundle is full with this many compressed bytes.
 _FULL_BYTES: Final = 256 * 1024
-#: The messages of one bundle keep the loop for so long at most, in seconds.
+#: How long reading one bundle's messages may hold the event loop before yielding, in seconds.
 _TURN_S: Final = 0.002
 
 Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]
@@ -53,7 +54,8 @@ class MessageStream(Protocol):
 class BundledStream:
     """A :class:`MessageStream` on ``stream``, for one reader and one writer; ``is_client`` tells which end it is.
 
-    ``spawn`` starts the task that sends bundles.  What was received and is not read yet counts in ``memory``.
+    ``spawn`` starts the task that sends bundles.  Messages that were received but not yet read are charged to
+    ``memory``.
     """
 
     def __init__(
@@ -64,7 +66,7 @@ class BundledStream:
         self._memory = memory or RequestMemory()
         self._max_read = MAX_RESPONSE_BYTES if is_client else MAX_REQUEST_BYTES
         self._max_written = MAX_REQUEST_BYTES if is_client else MAX_RESPONSE_BYTES
-        #: Whether the next message has to say that this end takes bundles.  A node says it only as an answer.
+        #: Whether the next message must announce support for bundles.  A node announces it only after the client has.
         self._must_offer = is_client
         self._is_client = is_client
         self._other_takes_bundles = False
@@ -91,7 +93,7 @@ class BundledStream:
         return self._take()
 
     def _accept_offer(self, message: Any) -> None:
-        message.takes_bundles = False  # the reader gets the request or the answer alone
+        message.takes_bundles = False  # hide the negotiation flag from the reader
         if not self._other_takes_bundles:
             self._other_takes_bundles = True
             self._must_offer |= not self._is_client
@@ -114,9 +116,9 @@ class BundledStream:
             raise BundleError(f"bundle: {error}") from None
 
     async def write(self, message: Any) -> None:
-        """Send a message; it may still wait afterwards, see :meth:`flush`.
+        """Send a message, or buffer it for the next bundle; :meth:`flush` waits until it is sent.
 
-        Raises the errors of the stream, also those of earlier messages.
+        Raises the stream's errors, including errors from sending earlier messages.
         """
         if self._must_offer:
             self._must_offer = False
@@ -143,7 +145,7 @@ class BundledStream:
         while self._unsent:
             blocks, self._unsent = self._unsent, []
             await self._stream.write(message_type(bundle=blocks))
-        self._sending = None  # after an error it stays, and raises that again for the writer
+        self._sending = None  # a failed task stays here, so that the writer gets its error
 
     async def flush(self) -> None:
         """Wait until all messages are sent."""
@@ -151,7 +153,7 @@ class BundledStream:
             await self._sending
 
     def close(self) -> None:
-        """Give up what is neither read nor sent.  The stream itself is its owner's to end."""
+        """Discard unread and unsent messages.  The underlying stream is left for its owner to close."""
         self._memory.release(sum(map(len, self._unread)))
         self._unread.clear()
         if self._sending is not None and not self._sending.cancel() and not self._sending.cancelled():

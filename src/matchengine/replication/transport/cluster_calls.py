@@ -1,6 +1,6 @@
-"""A call names the cluster for which it is meant, and nodes of other clusters refuse it.
+"""Tags each call with its cluster's id, so that a node of another cluster at the same address refuses it.
 
-The name is in the metadata of gRPC, which HashiCorp's nodes and older versions ignore.  Calls without it are served.
+The id travels in gRPC metadata, which HashiCorp's nodes and older versions ignore.  Calls without an id are served.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ import grpc
 from matchengine.replication.contracts.failures import CLUSTER_KEY, FailureReason, failure_metadata, read_cluster
 from matchengine.util import real_time
 
-#: With it a caller finds out to which cluster a node belongs.
+#: Always served, because callers use this method to find out which cluster a node belongs to.
 _STATUS: Final = "/matchengine.v1.Cluster/Status"
-#: The services by which a new node becomes a member, and so learns the identity.
+#: The services through which a new node joins a cluster and learns the cluster's id.
 _JOINING: Final = ("/RaftTransport/", "/RaftAdmin/")
 
 
 def for_cluster(channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> grpc.aio.Channel:
-    """``channel``, whose calls name the cluster that ``cluster_id`` returns at their start, if any."""
+    """Wrap ``channel`` so that each call carries the current result of ``cluster_id``, unless that is empty."""
     return cast("grpc.aio.Channel", _NamingChannel(channel, cluster_id))
 
 
 class _NamingChannel:
-    """Not an interceptor, for which gRPC would pass every call and every message through a further task."""
+    """Adds the cluster id to calls.  An interceptor would route every call and message through an extra task."""
 
     def __init__(self, channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> None:
         self._channel = channel
@@ -47,19 +47,19 @@ class _NamingChannel:
         return method(*arguments, metadata=metadata, **options)
 
     def __getattr__(self, name: str) -> Any:
-        """Everything else is the channel's own."""
+        """Delegate all other attributes to the channel."""
         return getattr(self._channel, name)
 
 
 class OtherClusters(grpc.GenericRpcHandler):
-    """Takes the calls that are not for the cluster that ``cluster_id`` returns; to be added before all services."""
+    """Refuses calls meant for a cluster other than ``cluster_id()``; must be added before all services."""
 
     def __init__(self, node_id: str, cluster_id: Callable[[], str]) -> None:
         self._node_id = node_id
         self._cluster_id = cluster_id
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
-        """What refuses the call; None leaves it to the services."""
+        """A handler that refuses the call, or None to leave the call to the services."""
         method, own = handler_call_details.method, self._cluster_id()
         meant = read_cluster(handler_call_details.invocation_metadata)
         if meant in ("", own) or method == _STATUS or (not own and method.startswith(_JOINING)):
@@ -68,7 +68,7 @@ class OtherClusters(grpc.GenericRpcHandler):
 
 
 def not_of_cluster(node_id: str, own: str, meant: str) -> str:
-    """Why a node of the cluster ``own`` refuses a request that is ``meant`` for another."""
+    """The error text with which a node of cluster ``own`` refuses a request for cluster ``meant``."""
     standing = f"belongs to cluster {own}, not to" if own else "has not joined cluster"
     return f"node {node_id} {standing} {meant[:16]}"
 

@@ -1,8 +1,9 @@
-"""Replaces a connection that has died without a word, as behind a proxy that acknowledges bytes and forwards none.
+"""Detects and replaces a silently dead connection, as behind a proxy that acknowledges bytes but forwards none.
 
-Rules of this file.  A connection is replaced only if it stays silent while the node answers on a new one, so a slow
-node keeps its connections.  Reads in flight stay where they are.  A client dials only beside a silent connection, and
-ever more seldom while that does not help.  The probes are calls, because nodes hang up on clients that ping often.
+Rules of this file.  A connection is replaced only if it stays silent while the node responds on a new one, so a slow
+node keeps its connections.  Reads in flight stay on the old connection.  A client dials a second connection only while
+the first is silent, and backs off exponentially if that does not help.  Probes are RPCs rather than HTTP/2 pings,
+because nodes disconnect clients that ping often.
 """
 
 from __future__ import annotations
@@ -20,22 +21,22 @@ from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
-#: A client dials when its probe has had no response for this time.
+#: A second connection is dialed when the probe has had no response for this long.
 _SILENT_S: Final = 2.0
-#: The time for the handshake and the probe of the new connection.
+#: The timeout for the new connection's handshake and probe.
 _DIAL_S: Final = 5.0
-#: A node that resumes after a pause answers both probes, in any order.
+#: Extra time for the old connection's probe: a node that resumes after a stall answers both probes, in either order.
 _GRACE_S: Final = 0.5
 #: The pause between two checks.  It doubles while the node answers on neither connection.
 _MIN_REST_S: Final = 2.0
 _MAX_REST_S: Final = 16.0
-#: How many clients with one event loop dial a node at a time.
+#: How many clients on one event loop may dial the same node concurrently.
 _MAX_DIALING: Final = 16
 _turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, str], asyncio.Semaphore]()
 
 
 class ConnectionCheck:
-    """Checks the connection of the ``channel`` to ``address``, and calls ``on_replaced`` when it has another one."""
+    """Checks the connection of ``channel`` to ``address``, and calls ``on_replaced`` after replacing it."""
 
     def __init__(self, address: str, channel: RenewedChannel, on_replaced: Callable[[], None]) -> None:
         self._address = address
@@ -49,7 +50,7 @@ class ConnectionCheck:
         self._waits: set[asyncio.Timeout] = set()
 
     def doubt(self) -> None:
-        """Have the connection checked, now or after the pause that follows the last check."""
+        """Schedule a check of the connection: now, or after the pause that follows the previous check."""
         self._is_doubted = True
         is_running = self._task is not None and not self._task.done()
         if not (is_running or self._is_closed):
@@ -57,7 +58,10 @@ class ConnectionCheck:
 
     @asynccontextmanager
     async def until_replaced(self) -> AsyncIterator[None]:
-        """End the block with TimeoutError when the connection is replaced.  Its normal end counts as a response."""
+        """Interrupt the block with TimeoutError if the connection is replaced.
+
+        A block that completes normally counts as proof that the connection works.
+        """
         async with asyncio.timeout(None) as limit:
             self._waits.add(limit)
             try:
@@ -67,14 +71,14 @@ class ConnectionCheck:
                 self._waits.discard(limit)
 
     async def close(self) -> None:
-        """End the check, and its new connection."""
+        """Cancel a running check, and close the connection that it has dialed."""
         self._is_closed = True
         if self._task is not None and self._task.cancel():
             await asyncio.wait([self._task])
 
     async def _run(self) -> None:
         rest_s = _MIN_REST_S
-        # A connection that gRPC does not believe in is dialed again by gRPC.
+        # Only a READY channel needs checking: gRPC itself reconnects once it knows that a connection is down.
         while self._is_doubted and self._channel.get_state() is grpc.ChannelConnectivity.READY:
             has_answered = await self._check()
             rest_s = _MIN_REST_S if has_answered else min(2 * rest_s, _MAX_REST_S)

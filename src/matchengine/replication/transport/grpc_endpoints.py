@@ -1,6 +1,6 @@
-"""Both ends of every gRPC connection: all channels and the port of a node are made here, with their options.
+"""Creates all gRPC channels and a node's server, so that the options of both ends are set in one place.
 
-With a :class:`~auth.directory.TlsDirectory`, both ends show their certificates and verify each other's.
+With a :class:`~auth.directory.TlsDirectory`, connections use mutual TLS.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from matchengine.replication.transport.instrumentation import plain_insecure_cha
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
-#: What a stock gRPC server accepts, and so do those of nodes.  Commands, and what the core sends, are far smaller.  A
-#: few clients with larger ones could fill a node's memory, and it would stand still while it reads them.
+#: gRPC's default limit for received messages, which nodes keep.  Commands and Raft's requests are far smaller.  With a
+#: higher limit, a few clients could fill a node's memory, and stall the node while it reads their requests.
 MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
-#: Answers of peers.
+#: The size limit for a peer's response.
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
-#: Calls of one connection beyond its limit that gRPC hands to the node.
+#: How many calls beyond a connection's limit gRPC still passes on, so that the node can refuse them with a reason.
 _REFUSED_CALLS: Final = 128
 
-#: By itself gRPC rests up to two minutes between attempts to connect, and half a minute between look-ups of a name:
-#: a node that was gone, or has moved, would be away for as long.
+#: By default gRPC backs off for up to two minutes between connection attempts, and waits 30 s between DNS lookups.  A
+#: node that has restarted or moved would stay unreachable for that long.
 _RECONNECT: Final = (
     ("grpc.initial_reconnect_backoff_ms", 50),
     # Despite its name, this is how long one attempt to connect may take.  The handshakes need several round trips.
@@ -38,15 +38,16 @@ _RECONNECT: Final = (
     # Channels to one address otherwise share one connection, and with it one back-off.
     ("grpc.use_local_subchannel_pool", 1),
 )
-#: A connection ends when the other machine has confirmed nothing for 5 s.  After an outage of minutes, the system would
-#: otherwise wait up to two more before it sends again.  gRPC sets this limit only with pings, and nodes up to 0.8.0
-#: hang up on clients that ping more often than every five minutes.
+#: Drop a connection when sent data stays unacknowledged for 5 s.  Otherwise, after an outage of minutes, TCP would wait
+#: up to two more minutes before it retransmits. gRPC sets this timeout only if keepalive pings are enabled.  The pings
+#: are rare, because nodes up to 0.8.0 disconnect clients that ping more often than every five minutes.
 _KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
-#: An answer, or a window of large batches, must fit into the flow control of a connection that has just been made.
+#: The initial flow-control window.  A response, or a client's large batches in flight, must fit even on a new
+#: connection.
 WINDOW_BYTES: Final = 4 * 1024 * 1024
 _LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", WINDOW_BYTES)
-#: A thousand orders in one frame instead of three, and their answer in one instead of seven: with TLS that saves 2 to
-#: 9 % of the processor time of nodes and clients.
+#: With large HTTP/2 frames, a thousand orders take one frame instead of three, and their response one instead of seven.
+#: With TLS that saves 2 to 9 % of the CPU time of nodes and clients.
 _LARGE_FRAMES: Final = ("grpc.http2.max_frame_size", 1024 * 1024)
 
 _Options: TypeAlias = tuple[tuple[str, int | str], ...]
@@ -57,7 +58,7 @@ _SERVICE_OPTIONS: Final = (
     _LARGE_FRAMES,
     _LOOKAHEAD,
     ("grpc.max_reconnect_backoff_ms", 200),
-    # Nodes from before slices send the answer to a sweep through a large book in one message.
+    # Older nodes do not slice large responses: the result of sweeping a large book comes in one message.
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
     ("grpc.max_send_message_length", MAX_REQUEST_BYTES),
 )
@@ -69,8 +70,8 @@ _PEER_OPTIONS: Final = (
     ("grpc.max_receive_message_length", _MAX_PEER_RESPONSE_BYTES),
     ("grpc.max_send_message_length", MAX_REQUEST_BYTES),
     ("grpc.enable_retries", 0),
-    # Peers answer in a few bytes, so their answers need no wider window.  The pings that measure a connection for that
-    # wake the threads of an idle leader more often than its heartbeats do.
+    # Peers' responses are a few bytes, so the flow-control window need not grow.  The BDP pings that size the window
+    # would wake an idle leader's threads more often than its heartbeats do.
     ("grpc.http2.bdp_probe", 0),
 )
 _SERVER_OPTIONS: Final = (
@@ -78,17 +79,19 @@ _SERVER_OPTIONS: Final = (
     _LARGE_FRAMES,
     ("grpc.max_receive_message_length", MAX_REQUEST_BYTES),
     ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
-    # No compression.  A few KiB can expand to a whole message, and gRPC reads no connection during these milliseconds.
+    # No compression.  A few KiB can expand to a message of the maximum size, and gRPC serves no connection during the
+    # milliseconds that this takes.
     ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
-    # By itself gRPC keeps a connection that sends nothing for two minutes.
+    # By default gRPC waits two minutes for the handshake of a silent connection.
     ("grpc.server_handshake_timeout_ms", int(1000 * HANDSHAKE_S)),
-    # Callers notice a frozen node by their pings.  By itself gRPC admits one in five minutes.  See also ``proxy.go``.
+    # Callers detect a frozen node with pings, but by default gRPC allows only one per five minutes.  See ``proxy.go``.
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.keepalive_permit_without_calls", 1),
-    # A second process must not get a part of the connections.
+    # With SO_REUSEPORT, a second process could bind the same port and take some of the connections.
     ("grpc.so_reuseport", 0),
 )
-#: A client with a renewed certificate shows it only on a new connection.  Calls in flight go on where they are.
+#: Limit a connection's age, because a client presents a renewed certificate only on a new connection.  Calls in flight
+#: continue on the old connection.
 _TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
@@ -97,7 +100,7 @@ def service_channel(
 ) -> grpc.aio.Channel:
     """A :class:`RenewedChannel` to the services of the node at ``address``, for clients and for other nodes.
 
-    ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
+    ``max_unread_bytes`` fixes each call's flow-control window, which gRPC would otherwise grow to many megabytes.
     """
     options = dict(_SERVICE_OPTIONS)
     if max_unread_bytes is not None:
@@ -120,7 +123,7 @@ def _renewed_channel(address: str, options: _Options, tls: TlsDirectory | None, 
 
 
 def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
-    """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
+    """A channel to ``address``.  With ``tls``, the server's certificate must be for ``host``, whatever the address."""
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
@@ -132,10 +135,11 @@ def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host
 
 
 def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Options = ()) -> grpc.aio.Server:
-    """The server of a node, still without a port; for ``open_calls`` on each connection, 0: any number.
+    """Create a node's server, without a port; ``open_calls`` limits the calls per connection, and 0 disables the limit.
 
-    gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
-    The program's ``own_options`` replace those of the same name.
+    gRPC's own limit is set somewhat higher, so that the node can refuse the excess calls with an error that names the
+    limit.  Calls beyond gRPC's limit queue in the client.  The program's ``own_options`` override options of the same
+    name.
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
     options = dict((*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()), *own_options))
@@ -143,16 +147,17 @@ def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Opt
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:
-    """``server``, for adding services to it, each of them behind ``guard`` if there is one.
+    """Wrap ``server`` so that every service added to it runs behind ``guard``, if there is one.
 
-    Generated code adds every service twice, as a whole and by its methods.  With the latter, gRPC waits for one future
-    per method at every call, which takes a tenth of the time of a small call.  So only the former counts here.
+    Generated code registers every service twice: as a generic handler, and method by method.  With the latter, gRPC
+    waits on one future per method for every call, which costs a tenth of a small call's time.  So the wrapper keeps
+    only the generic handler.
     """
     return cast("grpc.aio.Server", _Services(server, guard))
 
 
 class _Services:
-    """A server that adds services only as a whole.  Its ``guard`` knows all of their methods."""
+    """A server wrapper that registers only generic handlers, and passes each of them through ``guard``."""
 
     def __init__(self, server: grpc.aio.Server, guard: Guard | None) -> None:
         self._server = server
@@ -167,7 +172,7 @@ class _Services:
         """Do nothing; see :func:`services_of`."""
 
     def __getattr__(self, name: str) -> Any:
-        """Everything else is the server's own."""
+        """Delegate all other attributes to the server."""
         return getattr(self._server, name)
 
 
@@ -180,11 +185,11 @@ def add_port(server: grpc.aio.Server, address: str, tls: TlsDirectory | None = N
 
 
 def _server_credentials(tls: TlsDirectory) -> grpc.ServerCredentials:
-    """Credentials that are those of the directory at every new connection, which needs a client's certificate."""
+    """Server credentials that use the directory's current files for each new connection, and require mutual TLS."""
     served = tls.current
 
     def newer() -> grpc.ServerCertificateConfiguration | None:
-        """Called on a thread of gRPC; None goes on with the same files."""
+        """Return the renewed certificate, or None to keep the current one; called on a gRPC thread."""
         nonlocal served
         found = tls.current
         if found is served:

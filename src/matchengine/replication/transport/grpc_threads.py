@@ -34,11 +34,11 @@ _POLLER: Final = "_poll_wrapper"
 
 
 class _Endpoints:
-    """The channels and servers that this package has made."""
+    """The channels and servers ("endpoints") that this package has created."""
 
     def __init__(self) -> None:
         self._has_fork_hooks = False
-        #: The process that has made the newest endpoint.
+        #: The id of the process that created the newest endpoint.
         self.process = 0
         self.alive = weakref.WeakSet[object]()
         #: The endpoints that were alive when this process was forked.
@@ -68,7 +68,7 @@ class _Endpoints:
         """Keep the child's threads off the poller's stack, by raising the default size of stacks by one page.
 
         In the child, gRPC fails the calls in flight, and wakes the poller through a record on that stack.  If a new
-        thread has got the stack, the child crashes, even if it never uses gRPC.  ``threading.stack_size`` does not
+        thread has reused the stack, the child crashes, even if it never uses gRPC.  ``threading.stack_size`` does not
         reach gRPC's own threads, and without gRPC's fork handlers the child's synchronous calls hang.
         """
         if self._is_poller_new:
@@ -76,7 +76,7 @@ class _Endpoints:
             system.retire_thread_stacks()
 
     def _abandon_poller(self) -> None:
-        # Whoever frees the last endpoint waits for the poller to end, so the child must never free them.
+        # Freeing the last endpoint joins the poller, which does not exist in the child.  So keep the endpoints alive.
         self._inherited = list(self.alive)
         if self._inherited:
             self._refuse_new_endpoints()
@@ -84,8 +84,8 @@ class _Endpoints:
     def _refuse_new_endpoints(self) -> None:
         """Make the program's own new channels and servers of ``grpc.aio`` raise in this child.
 
-        This package's endpoints are the reason why they would hang.  They do not pass through :func:`guarded`, and
-        gRPC has no hook for their creation, so their classes are patched.
+        They would hang because of this package's inherited endpoints.  The program's own endpoints do not pass through
+        :func:`guarded`, and gRPC has no hook for their creation, so their classes are patched.
         """
         for kind in (grpc.aio.Channel, grpc.aio.Server):
             kind.__new__ = self._refuse_aio  # type: ignore[method-assign]
@@ -101,7 +101,7 @@ _endpoints: Final = _Endpoints()
 
 
 def guarded(make: Callable[[], E]) -> E:
-    """The new channel or server of ``make``; raises like :func:`require_grpc_threads`."""
+    """Create a channel or server with ``make`` and track it; raises like :func:`require_grpc_threads`."""
     require_grpc_threads()
     endpoint = make()
     _endpoints.add(endpoint)
@@ -133,7 +133,7 @@ def require_grpc_threads() -> None:
 
 
 def require_node_threads() -> None:
-    """Like :func:`require_grpc_threads`, for a node, which also gives work to pools of threads."""
+    """Like :func:`require_grpc_threads`, for a node, which also uses thread pools."""
     require_grpc_threads()
     if _has_gevent_patched("queue"):
         raise RefusedError(f"gevent has patched this program's queues, which a node's threads need; {_GEVENT_REMEDY}")
@@ -148,8 +148,9 @@ def _has_lost_poller() -> bool:
     """Whether a fork has left behind a poller that the program's own use of ``grpc.aio`` has started.
 
     A fork hook cannot tell, because this package may be imported only in the child, and ``threading.enumerate`` omits
-    the parent's threads.  But Python keeps a private set of all thread objects, and a thread forgets its function only
-    when that has returned.  Should Python or gRPC rename these, the result is False, and nothing is refused.
+    the parent's threads.  But Python keeps a private set of all thread objects, and a thread object keeps its target
+    function until the function returns.  Should Python or gRPC rename these, the result is False, and nothing is
+    refused.
     """
     known = getattr(threading, "_dangling", None)
     # A copy in one step, because other threads may add to the set.

@@ -1,7 +1,8 @@
-"""Remembers the IP addresses of host names, for the time in which the name server does not answer.
+"""Caches the IP addresses of host names, as a fallback for DNS outages.
 
-The name server may die with the leader's machine, just when clients need a connection to another node.  gRPC keeps no
-address from one channel to the next, so this process looks each name up as well, and all its channels share the result.
+The name server may die with the leader's machine, just when clients need a connection to another node. gRPC keeps no
+address from one channel to the next, so this process also resolves each name itself, and all its channels share the
+result.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import time
 from functools import cache
 from typing import Final
 
-#: The name server counts as away when a look-up has had no response for this time.
+#: The name server counts as unreachable when a lookup has had no response for this long.
 _SILENCE_S: Final = 1.0
 
 
@@ -30,7 +31,7 @@ class HostName:
 
     @property
     def target(self) -> str:
-        """What a new channel dials: the name, or its last IP addresses while the name server is away."""
+        """The target for a new channel: the name, or its cached IP addresses while the name server is unreachable."""
         is_overdue = self._is_asking and time.monotonic() - self._asked_s >= _SILENCE_S
         is_server_away = self._has_timed_out or is_overdue
         return self._remembered if is_server_away and self._remembered else self._address
@@ -43,7 +44,7 @@ class HostName:
         """Begin a look-up, unless one is running."""
         if not self._is_asking:
             self._asked_s = time.monotonic()
-            # Not in the event loop's pool, for whose threads a program waits at its end.
+            # A daemon thread, because a program waits at exit for the threads of the event loop's executor.
             self._thread = threading.Thread(target=self._ask, name="matchengine-look-up", daemon=True)
             self._thread.start()
 
@@ -52,7 +53,8 @@ class HostName:
         try:
             found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
-            # Any other error says that the name does not exist, so its former addresses are of no use.
+            # Only EAI_AGAIN means a DNS outage.  Other errors mean that the name is gone, so the cache must not be
+            # used.
             self._has_timed_out = isinstance(error, socket.gaierror) and error.errno == socket.EAI_AGAIN
             return
         ipv4 = [f"{place[0]}:{port}" for family, *_, place in found if family == socket.AF_INET]
@@ -63,7 +65,7 @@ class HostName:
 
 @cache
 def host_name_of(address: str) -> HostName | None:
-    """The name in ``host:port``, which is the same object for all callers; None for an IP address or a Unix socket."""
+    """The shared :class:`HostName` for ``host:port``; None for an IP address or a Unix socket."""
     host, _, port = address.rpartition(":")
     try:
         ipaddress.ip_address(host.strip("[]"))

@@ -32,7 +32,7 @@ _logger = logging.getLogger(__name__)
 
 
 class PeerCall:
-    """An :class:`~matchengine.replication.replica.contracts.InboundCall`; calls after its end are ignored."""
+    """An :class:`~matchengine.replication.replica.contracts.InboundCall`; only the first outcome counts."""
 
     def __init__(self, sender: str, sender_address: str) -> None:
         self._sender = sender
@@ -61,7 +61,7 @@ class PeerCall:
             self.outcome.set_result(error)
 
     def receive_snapshot(self, meta: SnapshotMeta, done: Callable[[str], None]) -> None:
-        """See :class:`~replica.contracts.InboundCall`; only an InstallSnapshot is followed by one."""
+        """See :class:`~replica.contracts.InboundCall`; fails, because only InstallSnapshot carries a snapshot."""
         asyncio.get_running_loop().call_soon(done, "the call has no snapshot")
 
 
@@ -126,7 +126,7 @@ class SnapshotCall(PeerCall):
         return ""
 
     async def _copy(self, writer: _SinkThread, size: int) -> int:
-        """Write the stream to its end; returns the number of bytes, and raises if there are more than ``size``."""
+        """Copy the stream to the sink; returns the number of bytes, and raises if there are more than ``size``."""
         total, buffer = 0, bytearray()
         data = self._first or await self._next()
         while data:
@@ -178,7 +178,7 @@ class _SinkThread:
         self._executor = ThreadPoolExecutor(1, thread_name_prefix="matchengine-snapshot")
 
     async def run(self, work: Callable[..., T], *args: object) -> T:
-        """``work(*args)`` on the thread."""
+        """Run ``work(*args)`` on the sink's thread."""
         return await asyncio.get_running_loop().run_in_executor(self._executor, work, *args)
 
     def close(self) -> None:

@@ -1,8 +1,9 @@
 """Makes channels and servers in a process whose gRPC is instrumented, as by OpenTelemetry or Sentry.
 
-Such tools replace the functions of ``grpc.aio`` with wrappers that put their interceptors before all others.  There,
-the interceptors would run before the check of roles, trace every heartbeat, and break the streams that use ``read`` and
-``write``.  So this package's channels go without them, and a node runs those for servers itself, behind its guard.
+Such tools replace the functions of ``grpc.aio`` with wrappers that put their interceptors before all others.  In that
+position, the interceptors would run before authorization, trace every heartbeat, and break the streams that use
+``read`` and ``write``.  So this package's channels bypass them, and a node runs the server interceptors itself, behind
+its guard.
 
 gRPC has no public way to reach a replaced function, or to list a server's interceptors.  So this file uses the two
 private modules that define the functions.  Should gRPC rename those, only an instrumented process is affected.
@@ -28,7 +29,7 @@ _replacing: Final = threading.Lock()
 
 
 def tracing_interceptors() -> Sequence[grpc.aio.ServerInterceptor]:
-    """The interceptors that the tools in this process give to a new server; a server without a port shows them."""
+    """The interceptors that instrumentation adds to a new server, found by creating a throwaway server."""
     if grpc.aio.server is plain_server:
         return ()
     found: list[grpc.aio.ServerInterceptor] = []

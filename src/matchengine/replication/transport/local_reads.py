@@ -1,6 +1,7 @@
-"""The nodes that serve the reads of clients in their own event loop directly.
+"""Lets a client read directly from a node that runs in the same event loop, bypassing gRPC.
 
-Such a read needs no connection, no message, no admission and no second node, all of which take longer than the read.
+A local read skips the connection, serialization, admission control and any second node, all of which take longer than
+the read itself.
 """
 
 from __future__ import annotations
@@ -13,16 +14,16 @@ from typing import Any, TypeAlias, TypeVar
 
 S = TypeVar("S")
 
-#: Calls a method with a request, for a client of the cluster with this id.  Raises NotServedError.
+#: Serves a read, given the method's name, the request and the client's cluster id.  Raises NotServedError.
 LocalRead: TypeAlias = Callable[[str, Any, str], Awaitable[Any]]
 
 
 class NotServedError(Exception):
-    """A read has no plain answer.  The usual route finds the error, or waits until the node can answer."""
+    """The read cannot be served locally.  The caller falls back to gRPC, which reports the error or waits."""
 
 
 class LocalChannel:
-    """As much of a channel as stubs need for reads by a client of the cluster ``cluster_id``."""
+    """The subset of a gRPC channel that stubs need for local reads by a client of the cluster ``cluster_id``."""
 
     def __init__(self, serve: LocalRead, cluster_id: str) -> None:
         self._serve = serve
@@ -30,7 +31,7 @@ class LocalChannel:
         self._stubs: dict[Callable[..., Any], Any] = {}
 
     def stub(self, kind: Callable[[Any], S]) -> S:
-        """The stub of a service.  Making one takes longer than a read."""
+        """The stub for a service; cached, because creating a stub takes longer than a read."""
         if kind not in self._stubs:
             self._stubs[kind] = kind(self)
         stub: S = self._stubs[kind]
@@ -44,7 +45,7 @@ class LocalChannel:
         return self._serve(method, request, self._cluster_id)
 
     def unary_stream(self, *_method: object, **_options: object) -> None:
-        """A stream is no read."""
+        """Return None: streaming methods are never served locally."""
 
     stream_unary = stream_stream = unary_stream
 
@@ -54,7 +55,7 @@ _offered: dict[tuple[asyncio.AbstractEventLoop, str], Callable[[str], LocalChann
 
 @contextmanager
 def offering_local_reads(address: str, serve: LocalRead) -> Iterator[None]:
-    """During the block, ``serve`` gets the reads that the running loop has for ``address``."""
+    """During the block, route the running event loop's reads for ``address`` to ``serve``."""
     key = asyncio.get_running_loop(), address
     _offered[key] = cache(partial(LocalChannel, serve))
     try:
@@ -64,6 +65,6 @@ def offering_local_reads(address: str, serve: LocalRead) -> Iterator[None]:
 
 
 def local_channel(address: str, cluster_id: str) -> LocalChannel | None:
-    """What serves the running loop's reads for ``address``; None if they need a connection."""
+    """The local channel to ``address`` in the running event loop; None if reads have to use gRPC."""
     channel_for = _offered.get((asyncio.get_running_loop(), address))
     return None if channel_for is None else channel_for(cluster_id)

@@ -1,4 +1,4 @@
-"""What counts as near: for a leader that chooses its successor, and for a reader that chooses its nodes."""
+"""Defines which nodes count as near, for a leader that picks a successor and a reader that picks its nodes."""
 
 from __future__ import annotations
 

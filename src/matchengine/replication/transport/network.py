@@ -1,4 +1,4 @@
-"""Sends Raft's requests to peers, each kind on its channel of the peer's link and with its timeout."""
+"""Sends Raft's requests to peers, choosing the channel and the timeout by the type of request."""
 
 from __future__ import annotations
 
@@ -48,19 +48,19 @@ from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 #: The error of older HashiCorp nodes for a request that they do not know.
 _UNEXPECTED_COMMAND: Final = "unexpected command"
-#: Limit for the pending small calls to one peer.
+#: Limit for the pending small calls (RequestVote, RequestPreVote and TimeoutNow) to one peer.
 _MAX_CALLS: Final = 64
-#: The streams to a peer end when no request was sent for one to two times this.  An idle stream would stay on its
-#: connection after the link has moved to a new one, and nothing would keep the old connection in use.
+#: A peer's streams are closed after one to two such periods without a request.  Otherwise an idle stream would stay on
+#: the old connection after the link has reconnected, and no probe would keep that connection in use.
 _IDLE_S: Final = 5.0
 
 
 class GrpcNetwork:
     """See :class:`~matchengine.replication.replica.contracts.Network`.
 
-    ``server_id`` and ``address`` are announced to peers.  ``open_snapshot(meta)`` gives the size
-    and the bytes of a snapshot; it and the iterator are used on other threads.  Calls name the cluster that
-    ``cluster_id`` returns, so that a node of another one refuses them.
+    ``server_id`` and ``address`` are announced to peers.  ``open_snapshot(meta)`` gives the size and the bytes of a
+    snapshot; the function and its iterator run on other threads.  Calls carry the id that ``cluster_id`` returns, so
+    that a node of another cluster refuses them.
     """
 
     def __init__(
@@ -108,8 +108,8 @@ class GrpcNetwork:
             unreachable_s = 2 * self._timing.election_timeout_ms / 1000
             reachability = Reachability(to.id, to.address, unreachable_s, self._loop.time)
         elif peer.reachability.may_be_another:
-            # gRPC looks a name up only when a connection fails, and one to a server that has taken the peer's former
-            # IP address does not fail.
+            # Another server may have taken over the peer's old IP address.  That connection does not fail, and gRPC
+            # resolves a name again only after a failure, so force a reconnect.
             link.reconnect()
             reachability = peer.reachability
             reachability.reconnected()
@@ -137,7 +137,7 @@ class GrpcNetwork:
 class _Peer:
     """The calls to one server.
 
-    Heartbeats have a stream like appends, because a call for each of them would cost both sides almost twice as much.
+    Heartbeats use a stream, as appends do, because unary calls would cost both sides almost twice as much.
     """
 
     def __init__(
@@ -154,7 +154,7 @@ class _Peer:
         self.id = server.id
         self.address = server.address
         self.link = link
-        #: The certificate that the streams have shown.
+        #: The credentials with which this peer's streams were opened.
         self.credentials = link.credentials
         self.reachability = reachability
         self._header = header
@@ -203,7 +203,7 @@ class _Peer:
             self._start(self._small(pending), pending)
 
     def _send_snapshot(self, pending: Pending, request: InstallSnapshot) -> None:
-        """Send a snapshot instead of an earlier one, which the core has given up."""
+        """Send a snapshot, cancelling any earlier transfer, which the core has abandoned."""
         if self._snapshot is not None:
             self._snapshot.cancel()
         self._snapshot = self._start(self._install(pending, request), pending)
@@ -216,7 +216,7 @@ class _Peer:
             self._calls.discard(task)
             pending.unanswered()
 
-        # Not in the task itself, because a task that is cancelled before its start never runs.
+        # A callback rather than ``finally``, because a task that is cancelled before it starts never runs its body.
         task.add_done_callback(ended)
         return task
 
@@ -251,7 +251,7 @@ class _Peer:
         try:
             response = self._decode(request, await self._snapshots.send(request))
         except WireError:
-            return  # it has been told
+            return  # ``_decode`` has logged the error
         except Exception as error:  # noqa: BLE001 - the core retries after any error of the store
             self.reachability.complain(
                 f"sending a snapshot to {self.address} failed: {reason_of(error) or repr(error)}"

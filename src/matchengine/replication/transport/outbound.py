@@ -18,18 +18,18 @@ from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 T = TypeVar("T")
 
-#: The size of a snapshot and its bytes, in chunks of any length; may block.
+#: Opens a snapshot, and returns its size and an iterator over chunks of any length; may block.
 OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
 
 _CHUNK_BYTES: Final = 64 * 1024
-#: How long a peer may accept no data, in seconds.
+#: How long a write may be blocked because the peer accepts no data, in seconds.
 _PROGRESS_S: Final = 10.0
 #: How long the response may take, in seconds: the peer first stores the snapshot and restores its state machine.
 _ANSWER_S: Final = 300.0
 
 
 class SnapshotSender:
-    """Sends snapshots to one peer.  A transfer that has timed out begins anew, so the next one gets more time."""
+    """Sends snapshots to one peer.  A transfer that times out restarts from scratch, so each retry gets more time."""
 
     def __init__(self, stub: RaftTransportStub, header: pb.RPCHeader, open_snapshot: OpenSnapshot) -> None:
         self._stub = stub
@@ -63,7 +63,7 @@ class SnapshotSender:
 
 async def _within(limit: LinkTimeout, step: Awaitable[T]) -> T:
     try:
-        # Flow control lets the sender run ahead, and then holds it until the buffered data has crossed the link.
+        # Allow time for a whole flow-control window: a step may block until that much buffered data is delivered.
         async with asyncio.timeout(limit.limit_s(WINDOW_BYTES)):
             return await step
     except TimeoutError:
@@ -72,6 +72,6 @@ async def _within(limit: LinkTimeout, step: Awaitable[T]) -> T:
 
 
 async def _read(chunks: Iterator[bytes]) -> AsyncIterator[bytes]:
-    """The chunks, which are read on another thread."""
+    """Yield the chunks, reading each on a worker thread."""
     while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
         yield chunk

@@ -1,7 +1,7 @@
 """The connections from this node to each other member, which Raft and all other calls between members share.
 
-A connection that is first made during a failover needs a name server and a handshake at the worst moment.  So a link
-outlives the calls on it, and ``host/link_probes.py`` keeps it in use.
+Connecting only during a failover would need a DNS lookup and a handshake at the worst moment.  So a link outlives its
+calls, and ``host/link_probes.py`` keeps it warm.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ class PeerLink:
     def __init__(self, server: Server, tls: TlsDirectory | None) -> None:
         self.urgent: Final = peer_channel(server.address, tls, server.id)
         self.bulk: Final = peer_channel(server.address, tls, server.id)
-        #: The certificate that new calls show.
+        #: The credentials that new calls present.
         self.credentials = current(tls)
         self._renewed = [cast("RenewedChannel", channel) for channel in (self.urgent, self.bulk)]
-        # A stream on a dead connection runs into its own timeout, so nobody has to be told of a replacement.
+        # No callback is needed on replacement: a stream on the dead connection hits its own timeout.
         self._checks = {each: ConnectionCheck(server.address, each, lambda: None) for each in self._renewed}
 
     def reconnect(self) -> None:
@@ -60,7 +60,7 @@ class PeerLinks:
         self._closing: set[asyncio.Task[None]] = set()
 
     def to(self, server: Server) -> PeerLink:
-        """The link to ``server``, which shows the node's newest certificate."""
+        """The link to ``server``, reconnected if this node's certificate has been renewed."""
         key = (server.id, server.address)
         self._used.add(key)
         link = self._links.get(key)
@@ -73,7 +73,7 @@ class PeerLinks:
         return link
 
     def close_unused(self) -> None:
-        """Close the links that nobody has asked for since the last call of this method, as to removed members."""
+        """Close the links that were not used since the previous call, such as links to removed members."""
         for key in self._links.keys() - self._used:
             task = asyncio.create_task(self._links.pop(key).close())
             self._closing.add(task)

@@ -1,4 +1,4 @@
-"""Requests that wait for an answer, the errors of calls, and the log of peers that stop and resume answering."""
+"""Tracks pending requests, classifies the errors of calls, and logs when peers become unreachable or recover."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Decode: TypeAlias = Callable[[Request, Any], Response]
 
 #: The errors of a call without a usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)
-#: How a call ends when no server has responded to it.
+#: The status codes of a call to which no server has responded.
 _SILENCE: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
 
 
@@ -49,7 +49,7 @@ def is_timeout(error: BaseException) -> bool:
 
 
 class Pending:
-    """Settles an :class:`~matchengine.replication.replica.contracts.ReplyHandler` once; later calls are ignored."""
+    """A request in flight, whose outcome is reported to its ``ReplyHandler`` once; later outcomes are ignored."""
 
     __slots__ = ("_outcome", "_settled", "request", "sent_at")
 
@@ -79,7 +79,7 @@ _logger = logging.getLogger(__name__)
 
 #: Time between two messages about the same silent peer, in seconds.
 _REMIND_S: Final = 60.0
-#: A server that does nothing but refuse for this many seconds may not be the peer.
+#: If calls are only refused for this many seconds, a different server may be at the peer's address.
 _REFUSING_S: Final = 1.0
 
 
@@ -97,7 +97,7 @@ class Reachability:
 
     @property
     def may_be_another(self) -> bool:
-        """Whether the connections may lead to another server: it has refused calls for a while, and answered none."""
+        """Whether another server may be at the other end: calls have been refused for a while, and none answered."""
         return self._refused_since is not None and self._clock() - self._refused_since >= _REFUSING_S
 
     def reconnected(self) -> None:
@@ -112,7 +112,7 @@ class Reachability:
         self._silent_since = self._logged_at = self._refused_since = None
 
     def complain(self, text: str) -> None:
-        """Log a failure, but not its repetitions, because the core retries; ``""`` says that it is over."""
+        """Log a failure once, although the core's retries repeat it; ``""`` clears the remembered failure."""
         if text and text != self._complaint:
             _logger.warning("%(complaint)s", {"complaint": text})
         self._complaint = text

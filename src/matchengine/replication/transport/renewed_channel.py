@@ -1,10 +1,12 @@
-"""A channel whose connection can be replaced under the stubs that use it, and without harm to the calls in flight.
+"""A channel whose connection can be replaced without recreating its stubs or cancelling calls in flight.
 
-It also finds a host soon after its name is back.  A pod that does not run has no name.  gRPC then waits longer and
-longer between look-ups, up to two minutes, and has no setting for that.  A new channel begins with a look-up.
+Replacing the connection also speeds up recovery from DNS failures.  A pod that is not running has no DNS record, and
+gRPC backs off between lookups for up to two minutes, with no setting to change that.  A new channel resolves the name
+at once.
 
-Rules of this file.  A node that is down is dialed only while calls want it.  After one failed call, gRPC would keep
-dialing, and a few dozen such channels take much of a process's time.  A new channel does not dial before a call.
+Rules of this file.  A node that is down is dialed only while there are calls for it.  After one failed call, gRPC would
+keep reconnecting, and a few dozen such channels use much of a process's CPU time.  So an unused, failing channel is
+replaced by a new one, which stays idle until its first call.
 """
 
 from __future__ import annotations
@@ -21,20 +23,21 @@ import grpc
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint
 from matchengine.replication.transport.host_names import HostName
 
-#: Until then, gRPC's own pauses are short.
+#: The minimum age at which a channel is replaced for a new DNS lookup.  Before that, gRPC's own backoff is still short.
 _RENEW_S: Final = 5.0
-#: How often a replaced channel looks whether its calls have ended.
+#: How often a replaced channel is polled to see whether its calls have ended.
 _POLL_S: Final = 1.0
-#: A channel that cannot connect stops dialing when it has had no call for one to two times this.
+#: A channel that cannot connect stops dialing after one to two such periods without a call.
 _UNUSED_S: Final = 0.5
 
 _Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
 
 
 class RenewedChannel:
-    """Has the methods of the channel that ``make`` returns.
+    """A proxy for the channel that ``make`` returns.
 
-    If its host has a ``name``, it makes another for a call that would fail on it.  ``make`` dials the name's target.
+    If the host has a DNS ``name``, a call that finds the channel in TRANSIENT_FAILURE replaces it, at most once every
+    ``_RENEW_S``.  ``make`` must dial the name's current target.
     """
 
     def __init__(
@@ -48,7 +51,8 @@ class RenewedChannel:
         self.has_name = name is not None
         self.make = make
         self._clock = clock
-        #: Closing a channel would cancel its calls, so each has a task that waits until they have ended.
+        #: Replaced channels, each with a task that closes it once its calls have ended; closing earlier would cancel
+        #: them.
         self._replaced: dict[grpc.aio.Channel, asyncio.Task[None]] = {}
         self._dialing_check: asyncio.TimerHandle | None = None
         self._has_new_calls = False
@@ -67,7 +71,7 @@ class RenewedChannel:
             self._name.look_up()
 
     def replace(self, channel: grpc.aio.Channel) -> None:
-        """Make new calls on ``channel``, which is from ``make``."""
+        """Route new calls to ``channel``, which must come from ``make``."""
         self._replaced[self.newest] = asyncio.create_task(self._close_after(self.newest, self._calls))
         self._use(channel)
 
@@ -115,7 +119,10 @@ class RenewedChannel:
         self._dialing_check = asyncio.get_running_loop().call_later(_UNUSED_S, self._check_dialing)
 
     def _check_dialing(self) -> None:
-        """Replace a channel that dials for nobody.  One that loses its connection waits for a call by itself."""
+        """Replace a channel that keeps reconnecting although no call needs it.
+
+        A channel that loses an established connection needs no check: gRPC leaves it idle until the next call.
+        """
         self._dialing_check = None
         if self._name is not None:
             self._follow_name(self._name)
@@ -129,7 +136,7 @@ class RenewedChannel:
                 self._check_dialing_later()
 
     def _follow_name(self, name: HostName) -> None:
-        """Dial the name's last IP addresses when the name server has gone, and the name when it is back."""
+        """Switch to the cached IP addresses during a DNS outage, and back to the name afterwards."""
         is_ready = self.newest.get_state() is grpc.ChannelConnectivity.READY
         # A new connection may lead to a new IP address.
         if not (is_ready and self._was_ready):
@@ -156,5 +163,5 @@ class RenewedChannel:
         await self.close()
 
     def __getattr__(self, name: str) -> Any:
-        """Everything else is the newest channel's own."""
+        """Delegate all other attributes to the newest channel."""
         return getattr(self.newest, name)

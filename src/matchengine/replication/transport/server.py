@@ -30,9 +30,9 @@ from matchengine.replication.transport.wire import (
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportServicer, add_RaftTransportServicer_to_server
 
-#: Takes a peer's request; the call gets the response later.
+#: Handles a peer's request, and responds later through the call.
 Handler: TypeAlias = Callable[[InboundCall, Request], None]
-#: The id in the certificate of a calling node.
+#: Returns the node id in a caller's certificate.
 FindCaller: TypeAlias = Callable[[CallContext], str]
 
 #: Limit for the unanswered requests of one pipeline; reading pauses above it.
@@ -127,7 +127,7 @@ class RaftTransportService(RaftTransportServicer):
             await calls.put(None)
 
     def _take(self, message: Any, decode: Callable[[Any], Request], identified: str | None) -> PeerCall:
-        """Pass a valid request to the handler; the returned call of an invalid one has failed already."""
+        """Pass a valid request to the handler and return its call; for an invalid request, return a failed call."""
         try:
             call = PeerCall(*_sender(message, identified))
             request = decode(message)
@@ -157,7 +157,7 @@ class RaftTransportService(RaftTransportServicer):
 
 
 def _sender(message: Any, identified: str | None) -> tuple[str, str]:
-    """The id and the address of the sender; WireError if its certificate is ``identified`` as another's."""
+    """The sender's id and address; raises WireError if the id differs from ``identified``, the certificate's id."""
     sender, address = decode_header(message)
     if identified is not None and node_name(sender) != identified:
         raise WireError(f"rpc_header.id: {sender!r} is not {identified!r}, for whom the certificate is")

@@ -1,4 +1,4 @@
-"""What a program adds to the gRPC server of its node."""
+"""The interceptors and options that a program adds to its node's gRPC server."""
 
 from __future__ import annotations
 

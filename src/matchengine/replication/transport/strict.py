@@ -1,6 +1,6 @@
-"""Rejects single requests that cannot be parsed.
+"""Rejects unary requests that cannot be parsed, with an error that the service chooses.
 
-By default gRPC answers them with UNKNOWN and a text about its own classes, and logs a traceback.
+By default gRPC answers them with UNKNOWN and a message about its internal classes, and logs a traceback.
 """
 
 from __future__ import annotations
@@ -20,30 +20,30 @@ Refuse: TypeAlias = Callable[[_Context], Awaitable[NoReturn]]
 
 
 def strict(server: grpc.aio.Server, refuse: Refuse) -> grpc.aio.Server:
-    """A wrapper of ``server``: services added through it call ``refuse`` for a single request that cannot be parsed."""
+    """A wrapper of ``server``: services added through it call ``refuse`` for a unary request that cannot be parsed."""
     return cast("grpc.aio.Server", _StrictServer(server, refuse))
 
 
 class _StrictServer:
-    """The part of a server that registers services."""
+    """A server wrapper that supports only the registration of services."""
 
     def __init__(self, server: grpc.aio.Server, refuse: Refuse) -> None:
         self._server = server
         self._refuse = refuse
-        #: The guard of the server, for services that carry the calls of other methods.
+        #: The server's guard, for services that tunnel calls to other methods.
         self.guard = getattr(server, "guard", None)
 
     def add_generic_rpc_handlers(self, handlers: Any) -> None:
         """Do nothing: generated code adds every service a second time, by its methods."""
 
     def add_registered_method_handlers(self, service: str, handlers: Mapping[str, Any]) -> None:
-        """Add the service, with a check for single requests; see ``transport.grpc_endpoints.services_of``."""
+        """Add the service, rejecting malformed unary requests; see ``transport.grpc_endpoints.services_of``."""
         checked = {name: checked_handler(handler, self._refuse) for name, handler in handlers.items()}
         self._server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, checked),))
 
 
 def checked_handler(handler: Any, refuse: Refuse) -> Any:
-    """The handler of one method, with that check."""
+    """Wrap a method's handler to call ``refuse`` for a malformed request; request streams are left unchecked."""
     if handler.request_streaming:
         return handler
     if handler.response_streaming:

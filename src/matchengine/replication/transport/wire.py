@@ -66,7 +66,7 @@ def decode_header(message: Any) -> tuple[str, str]:
     header: pb.RPCHeader = message.rpc_header
     if not _OLDEST_PROTOCOL_VERSION <= header.protocol_version <= PROTOCOL_VERSION:
         raise WireError("operation not supported with current protocol version")
-    # Older nodes have their address in the request itself only.
+    # Older nodes send their address only in the request's body, not in the header.
     address = header.addr or getattr(message, "leader", b"") or getattr(message, "candidate", b"")
     sender = _name("rpc_header.id", header.id)
     if "\0" in sender:
@@ -104,7 +104,7 @@ def encode_append_entries(header: pb.RPCHeader, request: AppendEntries) -> pb.Ap
 
 
 def encode_request_vote(header: pb.RPCHeader, request: RequestVote) -> pb.RequestVoteRequest:
-    """See the module."""
+    """Encode RequestVote as a protobuf message."""
     return pb.RequestVoteRequest(
         rpc_header=header,
         term=request.term,
@@ -116,7 +116,7 @@ def encode_request_vote(header: pb.RPCHeader, request: RequestVote) -> pb.Reques
 
 
 def encode_request_pre_vote(header: pb.RPCHeader, request: RequestPreVote) -> pb.RequestPreVoteRequest:
-    """See the module."""
+    """Encode RequestPreVote as a protobuf message."""
     return pb.RequestPreVoteRequest(
         rpc_header=header,
         term=request.term,
@@ -126,7 +126,7 @@ def encode_request_pre_vote(header: pb.RPCHeader, request: RequestPreVote) -> pb
 
 
 def encode_timeout_now(header: pb.RPCHeader, _request: TimeoutNow) -> pb.TimeoutNowRequest:
-    """See the module."""
+    """Encode TimeoutNow as a protobuf message."""
     return pb.TimeoutNowRequest(rpc_header=header)
 
 
@@ -148,7 +148,7 @@ def encode_install_snapshot(header: pb.RPCHeader, request: InstallSnapshot, size
 
 
 def encode_snapshot_data(header: pb.RPCHeader, data: bytes) -> pb.InstallSnapshotRequest:
-    """A later message of the stream; with certificates, HashiCorp Raft wants to know in each who sends it."""
+    """A data message of the stream.  It repeats the header, because with TLS the Go node checks each one's sender."""
     return pb.InstallSnapshotRequest(rpc_header=header, data=data)
 
 
@@ -169,7 +169,7 @@ _LOG_TYPES: Final = {kind: pb.Log.LogType.Name(kind) for kind in EntryType}
 
 
 def decode_append_entries(message: pb.AppendEntriesRequest) -> AppendEntries:
-    """The core's request; WireError unless the entries directly follow ``prev_log_entry``, without gaps."""
+    """Decode AppendEntries; raises WireError unless the entries directly follow ``prev_log_entry``, without gaps."""
     if len(message.entries) > MAX_ENTRIES:
         raise WireError(f"entries: {len(message.entries)} are more than {MAX_ENTRIES}")
     return AppendEntries(
@@ -182,7 +182,7 @@ def decode_append_entries(message: pb.AppendEntriesRequest) -> AppendEntries:
 
 
 def decode_request_vote(message: pb.RequestVoteRequest) -> RequestVote:
-    """The core's request."""
+    """Decode RequestVote from its protobuf message."""
     return RequestVote(
         _number("term", message.term),
         _number("last_log_index", message.last_log_index),
@@ -192,7 +192,7 @@ def decode_request_vote(message: pb.RequestVoteRequest) -> RequestVote:
 
 
 def decode_request_pre_vote(message: pb.RequestPreVoteRequest) -> RequestPreVote:
-    """The core's request."""
+    """Decode RequestPreVote from its protobuf message."""
     return RequestPreVote(
         _number("term", message.term),
         _number("last_log_index", message.last_log_index),
@@ -201,12 +201,12 @@ def decode_request_pre_vote(message: pb.RequestPreVoteRequest) -> RequestPreVote
 
 
 def decode_timeout_now(_message: pb.TimeoutNowRequest) -> TimeoutNow:
-    """The core's request."""
+    """Decode TimeoutNow from its protobuf message."""
     return TimeoutNow()
 
 
 def decode_install_snapshot(message: pb.InstallSnapshotRequest) -> InstallSnapshot:
-    """The core's request, from the first message of the stream; the caller reads its ``data``."""
+    """Decode InstallSnapshot from the first message of the stream; the caller reads the message's ``data``."""
     if not 0 <= message.snapshot_version <= SNAPSHOT_VERSION:
         raise WireError(f"unsupported snapshot version {message.snapshot_version}")
     if message.size < 0:
@@ -300,8 +300,8 @@ def decode_response(peer: ServerId, request: Request, message: Any) -> Response:
     """The response of ``peer`` to ``request``; WireError if another server has answered.
 
     A request does not name its receiver, and a new server may run at the address of a removed one.  If its votes and
-    acknowledgements counted as those of the old one, two majorities might not overlap.  HashiCorp's nodes leave some
-    headers empty.
+    acknowledgements were credited to the removed server, two quorums might not overlap.  An empty id is accepted,
+    because HashiCorp's nodes leave some headers empty.
     """
     if message is None:
         raise WireError("the response is malformed")
