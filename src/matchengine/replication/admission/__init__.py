@@ -1,1 +1,1 @@
-"""What a client may take of a node: quotas for calls, sessions, memory and connections, and their enforcement."""
+"""Admission control: per-client quotas for calls, sessions, memory and connections, and their enforcement."""

@@ -15,7 +15,7 @@ logger = logging.getLogger(__name__)
 
 
 class Admission:
-    """``read_index`` is that of the group whose sessions are counted."""
+    """All quotas of a node.  ``read_index`` performs a read barrier in the Raft group whose sessions are limited."""
 
     def __init__(self, config: NodeConfig, read_index: Callable[[], Awaitable[object]]) -> None:
         if not system.IS_LINUX and _sets_port_limits(config):
@@ -27,7 +27,7 @@ class Admission:
         self.sessions = SessionLimit(config.client_sessions, read_index)
         self.subscriptions = Subscriptions(config.client_subscriptions, config.subscriptions)
         self.pauses = Pauses()
-        #: Counted apart: after a long snapshot, an operator's next call is often a backup.
+        #: Snapshots have their own budget, because an operator often follows a long snapshot with a backup.
         self.snapshots = Pauses()
 
 

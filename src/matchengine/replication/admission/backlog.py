@@ -1,8 +1,8 @@
-"""Tells whether gRPC holds calls that it has not handed over yet, so that their commands can share a round.
+"""Detects calls that are still queued inside gRPC, so that their commands can join the same group commit.
 
-``grpc.aio`` hands over one waiting call at a time, and each takes several turns of the event loop.  So a round would
-carry only a few commands, however many callers wait.  gRPC does not show its queue, but while that is not empty, the
-next call begins within a few turns of the one before.
+``grpc.aio`` delivers one queued call at a time, and each takes several iterations of the event loop.  So a group commit
+would carry only a few commands, however many callers wait. gRPC does not expose its queue, but while the queue is not
+empty, each call begins within a few iterations of the previous one.
 """
 
 from __future__ import annotations
@@ -11,20 +11,20 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-#: The turns of the event loop in which gRPC begins a call that was waiting.
+#: The number of event loop iterations within which gRPC begins a queued call.
 _TURNS: Final = 8
 #: The longest wait for the request of a call that has begun.
 _REQUEST_S: Final = 0.004
 
 
 class Backlog:
-    """Follows the calls of one server that have a single request; see :class:`ingress.contracts.CallBacklog`."""
+    """Tracks one server's calls that have a single request; see :class:`ingress.contracts.CallBacklog`."""
 
     def __init__(self) -> None:
-        #: How many calls have brought their request.
+        #: How many calls have received their request, or have ended without one.
         self.arrived = 0
         self._arriving: set[object] = set()
-        #: What waits for the next request, with the timer that ends its wait.
+        #: The callbacks that wait for the next request, each with its timeout timer.
         self._waiting: dict[Callable[[bool], None], asyncio.TimerHandle] = {}
 
     def begin(self, call: object) -> None:
@@ -32,7 +32,7 @@ class Backlog:
         self._arriving.add(call)
 
     def end(self, call: object) -> None:
-        """Its request has arrived, or never will."""
+        """The call's request has arrived, or never will."""
         self._arriving.discard(call)
         self.arrived += 1
         while self._waiting:

@@ -1,4 +1,4 @@
-"""Whom a call is for: known to everything that serves it, without being passed on."""
+"""Context variables that identify the current caller, so that the code serving a call need not pass it along."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from matchengine.replication.auth.identity import session_name
 #: The identity in the caller's certificate, as in ``trader alice``; ``""`` without certificates.
 CALLER: Final[ContextVar[str]] = ContextVar("caller", default="")
 
-#: Whose limits a call counts against: the identity in the certificate, or the connection if there is none; ``""`` for
-#: what the node does by itself, and for other nodes.
+#: The key for the call's quotas: the identity in the certificate, or the connection if there is no certificate.  It is
+#: ``""`` for the node's own work and for calls from other nodes.
 CLIENT: Final[ContextVar[str]] = ContextVar("client", default="")
 
-#: What the requests of the caller take, over all of its calls.  None for calls without limits.
+#: The memory account for the caller's requests, shared by all of its calls.  None for calls without limits.
 REQUEST_MEMORY: Final[ContextVar[RequestMemory | None]] = ContextVar("request_memory", default=None)
 
 
@@ -25,5 +25,5 @@ def caller_identity() -> str:
 
 
 def client_name(given: str) -> str:
-    """The name of the caller's session, for which it gives a name."""
+    """The full name of the caller's session, from the caller's identity and the name that it has ``given``."""
     return session_name(CALLER.get(), given)

@@ -1,4 +1,4 @@
-"""A call that arrives inside a stream, and passes the guard and its method as if it had come by itself."""
+"""A unary call that is multiplexed on a stream, but passes through the guard and its handler like any other call."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import grpc
 
 
 class Carrier(NamedTuple):
-    """Who is at the other end of a stream.  gRPC would work that out again for every question."""
+    """The peer of a stream, cached because gRPC would recompute these values on every access."""
 
     peer: str
     auth_context: Mapping[str, Iterable[bytes]]
@@ -19,8 +19,8 @@ class Carrier(NamedTuple):
 class CarriedCall:
     """The part of gRPC's context that the guard and unary methods use, for one ``request`` on a stream.
 
-    A stream of reads has counted the call against its client's rate.  The stream of a session has not, but has taken
-    the client's memory for the request.
+    On a stream of reads, the call has already been charged to its client's rate limit.  On a session's stream
+    (``is_in_session``) it has not, but the request's memory has already been reserved.
     """
 
     def __init__(self, carrier: Carrier, request: Any, *, is_in_session: bool = False) -> None:

@@ -1,10 +1,10 @@
 """Keeps the connections of a node's gRPC port within ``--connections``, and the process within ``--memory``.
 
-gRPC accepts every connection, buffers some MiB for each call, and gives Python a limit for neither.  So the node polls
-the system, and ends connections itself.  On systems other than Linux it sees none.
+gRPC accepts every connection, buffers several MiB for each call, and offers Python no limit for either.  So the node
+polls the operating system, and closes connections itself.  It can find them only on Linux.
 
-Rules of this file.  No connection ends while both limits hold.  One that has shown the certificate of a node never
-ends.
+Rules of this file.  No connection is closed while both limits hold.  A connection that has presented a node's
+certificate is never closed.
 """
 
 from __future__ import annotations
@@ -27,22 +27,23 @@ _POLL_S: Final = 0.25
 
 
 def max_connections(wanted: int) -> int:
-    """``wanted``, or half of the files that this process may open, if that is less."""
+    """The connection limit: ``wanted``, capped at half of the process's limit on open files."""
     return min(wanted, system.max_open_files() // 2)
 
 
 class OpenCalls:
-    """Who calls on each connection, which has gRPC's name for it."""
+    """The open calls and the caller on each connection, keyed by gRPC's peer name."""
 
     def __init__(self) -> None:
-        #: The open calls of clients, from their first frame, and the identity in the certificate or ``""``.
+        #: The number of open client calls, counted from their first frame; ``callers`` has the certificate's identity,
+        #: or ``""``.
         self.counts: Counter[str] = Counter()
         self.callers: dict[str, str] = {}
-        #: The connections that have shown the certificate of a node.  One is forgotten only after it has closed.
+        #: The connections that have presented a node's certificate.  They stay in the set until they have closed.
         self.of_nodes: set[str] = set()
 
     def begin(self, connection: str, caller: str) -> None:
-        """Count the call that this task serves until the task ends, which is when the client has taken its answer."""
+        """Count the current task's call until the task ends, which is when the client has received the response."""
         self.counts[connection] += 1
         self.callers[connection] = caller
         task = asyncio.current_task()
@@ -56,7 +57,7 @@ class OpenCalls:
 
 
 class PortLimits:
-    """At most :func:`max_connections` of ``connections``, and ``memory_bytes`` for the process; 0 for any memory."""
+    """Limits a port to ``max_connections(connections)``, and the process to ``memory_bytes`` (0 for no limit)."""
 
     def __init__(self, connections: int, memory_bytes: int, *, has_certificates: bool) -> None:
         self.calls = OpenCalls()
@@ -65,7 +66,10 @@ class PortLimits:
         self._has_certificates = has_certificates
 
     async def enforce(self, address: str) -> None:
-        """Run until cancelled.  gRPC is bound to ``address``; at a Unix socket, another process has the clients."""
+        """Poll the limits of the gRPC server at ``address`` until cancelled.
+
+        For a Unix socket only memory is checked, because another process holds the clients' connections.
+        """
         port = address.rpartition(":")[2]
         if not port.isdigit():
             await _poll(self.memory.check, self.memory.POLL_S)
@@ -76,9 +80,9 @@ class PortLimits:
             )
 
     async def check_count(self, sockets: AcceptedSockets) -> None:
-        """End the surplus.  Those that have sent the least go first, so a flood of idle connections ends itself."""
+        """Close excess connections, quietest first, so that a flood of idle connections evicts only its own."""
         limit = max_connections(self._connections)
-        # Those that a node shows during the scan may be missing from its result.
+        # Copy the set first: a node that connects during the scan may be missed by it, and must not be forgotten.
         of_nodes, found = set(self.calls.of_nodes), system.open_descriptors()
         if max(len(found), len(of_nodes)) <= limit:
             return
@@ -86,11 +90,14 @@ class PortLimits:
         self.calls.of_nodes -= of_nodes - {each.name for each in accepted}
         if len(accepted) > limit:
             others = sorted(self._without_nodes(accepted), key=attrgetter("received"))
-            # An eighth is left free, so that a newcomer is not the next to go.
+            # Free an eighth of the limit, so that a new connection, which has sent little, is not evicted at once.
             _end(sockets, others[: len(accepted) - limit * 7 // 8], limit)
 
     async def of_clients(self, sockets: AcceptedSockets) -> list[OpenConnection]:
-        """Those that may end for memory.  Without certificates, one without a client's call may be a node's."""
+        """The connections that may be closed to free memory.
+
+        Without certificates, a connection with no open client call may belong to a node, so it is spared.
+        """
         counts, callers = self.calls.counts, self.calls.callers
         return [
             OpenConnection(callers.get(each.name) or each.peer[0], counts[each.name], partial(sockets.end, each))
@@ -115,5 +122,5 @@ async def _poll(check: Callable[[], Awaitable[None]], interval_s: float) -> None
         await asyncio.sleep(interval_s)
         try:
             await check()
-        except Exception:  # the system may be short of something, which is when the limits are needed most
+        except Exception:  # keep polling: the limits matter most when the system is short of resources
             logger.exception("could not check the limits of connections and memory")

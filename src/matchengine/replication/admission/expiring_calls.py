@@ -1,6 +1,7 @@
 """Ends gRPC calls when the caller's certificate or the node's has expired.
 
-gRPC lets a server end calls, but no connection.  So the connection stays, and every call on it is refused.
+gRPC lets a server end calls, but not close a connection.  So the connection stays open, and every call on it is
+refused.
 """
 
 from __future__ import annotations
@@ -18,13 +19,14 @@ from matchengine.replication.contracts.failures import FailureReason, failure_me
 
 _Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 
-#: The metadata in which HashiCorp Raft's process passes the end of the caller's certificate; see ``access.go``.
+#: The metadata key under which HashiCorp Raft's process passes the expiry time of the caller's certificate; see
+#: ``access.go``.
 _END_KEY: Final = "matchengine-caller-ends-at"
 _LOOK_S: Final = 0.5
 
 
 class ExpiringCalls:
-    """The calls to a node with the certificate in ``tls``; ``is_forwarded`` if another process ends TLS for it."""
+    """The open calls of a node whose certificate is in ``tls``; ``is_forwarded`` if a proxy terminates its TLS."""
 
     def __init__(self, tls: TlsDirectory, *, is_forwarded: bool) -> None:
         self._tls = tls
@@ -45,7 +47,7 @@ class ExpiringCalls:
                 return await work()
         except TimeoutError:
             if limit.expired():
-                # With this code, a client that has a new certificate by now tries again.
+                # UNAVAILABLE makes the client retry, which succeeds if it has a new certificate by then.
                 text, metadata = str(self._tls.expired() or expiry), failure_metadata(FailureReason.UNKNOWN_OUTCOME)
                 await context.abort(grpc.StatusCode.UNAVAILABLE, text, metadata)
             raise
@@ -59,7 +61,10 @@ class ExpiringCalls:
         return end_in_pem(certificate)
 
     async def watch(self) -> None:
-        """Runs beside the node, until cancelled.  It also has the directory look at its files while no call comes."""
+        """End the calls whose certificates have expired, until cancelled.
+
+        The polling also makes ``tls`` check its files for changes while the node is idle.
+        """
         while True:
             await asyncio.sleep(_LOOK_S)
             own = self._tls.expired()

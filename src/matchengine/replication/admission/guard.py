@@ -1,7 +1,7 @@
-"""Checks the role and the limits of every caller, before the method of a service begins.
+"""Checks every caller's role and quotas before a service method runs.
 
-The check wraps the services as they are added to the server, so that none can be served without it.  An interceptor
-would not do: gRPC does not show it the certificate.
+The check wraps each service as it is added to the server, so that no service can be reached without it.  An interceptor
+would not do, because gRPC does not give interceptors the caller's certificate.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
 #: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
 _CALLER_KEY: Final = "matchengine-caller"
 
-#: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
+#: The timeout for the request of a single-request call to arrive.  Until it arrives, no per-client quota applies.
 _REQUEST_S: Final = 10.0
-#: gRPC does not show a request until it is whole.  So a call that has a deadline of its own, which ends it if its
-#: caller has gone, also gets the time for the largest request.
+#: gRPC delivers a request only when it is complete, so a slow upload looks like silence.  A call with its own deadline
+#: ends even if its caller is gone, so it gets this extra time, enough to transfer the largest request.
 _TRANSFER_S: Final = transfer_s(4 * 1024 * 1024)
 
 
@@ -49,17 +49,17 @@ class OwnService(grpc.ServiceRpcHandler):
 
     @abstractmethod
     def report_failures(self, serve: Serve, method: str) -> Serve:
-        """``serve``, with a status for the exceptions that no interceptor has handled."""
+        """Wrap ``serve`` so that exceptions which no interceptor has handled become a gRPC status."""
 
 
 def caller(context: CallContext) -> Identity | None:
-    """Whom the certificate at the other end of a call names; None without one of ours."""
+    """The identity in the caller's certificate; None if the caller has no certificate of this cluster."""
     uris = tuple(context.auth_context().get("peer_spiffe_id") or ())
     return _known(uris[0]) if len(uris) == 1 else None
 
 
 def calling_node(context: CallContext) -> str:
-    """The id of the node that calls; ``""`` if the caller is not one."""
+    """The id of the calling node; ``""`` if the caller is not a node."""
     found = caller(context)
     return found.name if found is not None and found.role is AccessRole.NODE else ""
 
@@ -72,19 +72,19 @@ def _known(uri: bytes) -> Identity | None:
 
 
 def forwarded_caller(context: CallContext) -> Identity | None:
-    """The same behind a process that ends TLS and forwards calls; nothing else may be able to reach the server."""
+    """Like :func:`caller`, behind a proxy that terminates TLS. Only that proxy may be able to reach the server."""
     uris = [value for key, value in context.invocation_metadata() or () if key == _CALLER_KEY]
     return _known(uris[0].encode()) if len(uris) == 1 and isinstance(uris[0], str) else None
 
 
 class Guard:
-    """Admits calls to the services of one server: of those whose role suffices, and who keep to the ``limits``.
+    """Admits a call to one server's services if the caller's role suffices and its ``limits`` allow it.
 
-    ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
-    in ``calls``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
-    methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
-    certificates, and ``backlog`` learns of the calls that have a single request.  ``interceptors`` run inside of the
-    check, and ``own_calls`` learns of the admitted calls to the program's own services.
+    ``identify`` determines the caller; without it, there are no certificates and no roles.  Client calls are counted in
+    ``calls``.  Other nodes are exempt from the limits.  ``observe(serve, method, is_single)`` wraps client methods
+    outside the check, so it also sees refused calls, whereas ``interceptors`` run inside the check.  ``expiring`` ends
+    calls whose certificates expire.  ``backlog`` tracks the calls with a single request, and ``own_calls`` the admitted
+    calls to the program's own services.
     """
 
     def __init__(
@@ -118,12 +118,12 @@ class Guard:
         return guarded
 
     def handler(self, method: str) -> Any:
-        """What serves ``/SERVICE/METHOD``, with its check, for a :class:`CarriedCall`; None if no service has it."""
+        """The guarded handler of ``/SERVICE/METHOD``, for a :class:`CarriedCall`; None for an unknown method."""
         service = self._services.get(method.split("/")[1])
         return None if service is None else service.service(CallDetails(method))
 
     def unchecked_handler(self, method: str) -> Any:
-        """The same without the check, for a caller in the node's own process."""
+        """Like :meth:`handler`, but without the check, for a caller in the node's own process."""
         service = self._services.get(method.split("/")[1])
         return None if service is None else service.unchecked.service(CallDetails(method))
 
@@ -153,8 +153,8 @@ class Guard:
                     return await behaviour(call.request, context)
                 return await self._expiring.serve(found, context, lambda: behaviour(call.request, context))
             except grpc.aio.AbortError as error:
-                # The call refers to its error, and the error's frames to the call.  With many refused calls, collecting
-                # such cycles would stop the node for 10 ms, twice a second.
+                # Break the reference cycle between the call and its error's traceback.  With many refused calls,
+                # collecting such cycles would pause the node for 10 ms, twice a second.
                 error.__traceback__ = error.__context__ = None
                 raise
             finally:
@@ -163,14 +163,14 @@ class Guard:
 
         is_single = not (handler.request_streaming or handler.response_streaming)
         served = serve if self._observe is None or least is AccessRole.NODE else self._observe(serve, method, is_single)
-        # To gRPC every method has a stream of requests.  Otherwise it would hide calls that end before their request.
+        # Register every method as client-streaming, or gRPC would hide calls that end before their request arrives.
         make: Any = grpc.stream_stream_rpc_method_handler
         if not handler.response_streaming:
             make = grpc.stream_unary_rpc_method_handler
         return make(served, handler.request_deserializer, handler.response_serializer)
 
     async def _read_request(self, call: _Call) -> None:
-        """Read the request of a method that has one; ends the call if it does not come."""
+        """Read the request of a single-request call; aborts the call if the request does not arrive."""
         if call.request is not None:
             return
         code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
@@ -192,7 +192,7 @@ class Guard:
     async def enforce_deadlines(self) -> None:
         """Start the timers of the calls that still wait for their request, until cancelled.
 
-        Nearly all requests are there at once, and a timer for each would be the dearest part of this check.
+        Nearly all requests arrive immediately, and a timer for each call would be the most expensive part of the guard.
         """
         while True:
             await asyncio.sleep(_REQUEST_S / 2)
@@ -218,7 +218,7 @@ class Guard:
         client = call.client
         if not client:
             return
-        # Neither a stream of requests, nor bytes that cannot be parsed.
+        # Request streams and unparsable requests have no size here, and a session's stream reserves memory itself.
         takes_memory = isinstance(call.request, Message) and not call.is_in_session
         size = call.request.ByteSize() if takes_memory else 0
         is_paced = call.is_carried and not call.is_in_session
@@ -235,17 +235,17 @@ class Guard:
 
 
 class _Call:
-    """A call of ``identity``; ``request`` is its stream of requests, or None until its only one is read."""
+    """One call by ``identity``; ``request`` is its request stream, or None until its single request has been read."""
 
     def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
         self.context = context
         self.identity = identity
-        #: Its stream has brought its request; see :class:`CarriedCall`.
+        #: Whether the call arrived inside a stream, together with its request; see :class:`CarriedCall`.
         self.is_carried = isinstance(cast("object", context), CarriedCall)
         self.is_in_session = self.is_carried and cast("CarriedCall", context).is_in_session
         self.request = cast("CarriedCall", context).request if self.is_carried else request
         self.is_node = identity is not None and identity.role is AccessRole.NODE
-        #: Both are ``""`` if there are no limits for them.
+        #: The keys for the per-connection and per-client limits; ``""`` where no limit applies.
         self.connection = "" if self.is_node else _connection(context)
         self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.
@@ -258,7 +258,7 @@ def _time_for_request_s(context: CallContext) -> float:
 
 
 def _connection(context: CallContext) -> str:
-    """The other end of a connection; ``""`` for a socket that other programs forward to."""
+    """The peer's name; ``""`` for a Unix socket, on which a proxy forwards the calls of many clients."""
     peer = context.peer()
     return "" if peer.startswith("unix") else peer
 
@@ -274,7 +274,7 @@ class _GuardedService(grpc.ServiceRpcHandler):
         return str(self.unchecked.service_name())
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        """What serves a call; None if the service has no such method."""
+        """The guarded handler for a call; None if the service has no such method."""
         method = details.method
         if method not in self._guarded:
             handler = self.unchecked.service(details)

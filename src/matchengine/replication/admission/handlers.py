@@ -1,7 +1,7 @@
-"""Makes one kind of coroutine of all handlers that gRPC accepts: plain or ``async``, returning or yielding.
+"""Adapts every kind of gRPC handler (plain or ``async``, returning or yielding) to one coroutine signature.
 
-Rules of this file.  A plain handler may block, so it never runs on the event loop.  Each of its calls has a thread of
-its own, because one client's idle streams would fill a pool.  The call counts against its client's quotas until that
+Rules of this file.  A plain handler may block, so it never runs on the event loop.  Each of its calls gets its own
+thread, because one client's idle streams could exhaust a pool.  The call counts against its client's quotas until that
 thread has ended.
 """
 
@@ -23,13 +23,13 @@ from matchengine.util.interruptible import is_on, run_on
 from matchengine.util.shielding import shield
 
 CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
-#: Serves a call, with its request or its stream of requests, and its context.  It writes a stream of responses itself.
+#: Serves a call, given its request (or request stream) and its context.  It writes streamed responses to the context.
 Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
 
 #: Takes the place of a single request that cannot be parsed.
 UNPARSABLE: Final = object()
 
-#: Where a handler has its method, by whether requests and responses are streams.
+#: The handler attribute that holds the method, keyed by (request streaming, response streaming).
 _KINDS: Final = {
     (False, False): "unary_unary",
     (False, True): "unary_stream",
@@ -49,7 +49,7 @@ class CallDetails(grpc.HandlerCallDetails):
 
 
 def coroutine_of(handler: Any) -> Serve:
-    """What serves the calls of a ``grpc.RpcMethodHandler``."""
+    """Return a coroutine function that serves the calls of a ``grpc.RpcMethodHandler``."""
     behaviour = getattr(handler, _kind_of(handler))
 
     async def write_all(request: Any, context: CallContext) -> None:
@@ -65,7 +65,7 @@ def coroutine_of(handler: Any) -> Serve:
 
 
 def with_behaviour(handler: Any, behaviour: Callable[[Any, CallContext], Any]) -> Any:
-    """A handler of the same kind and with the same messages, whose calls ``behaviour`` serves."""
+    """A copy of ``handler``, with the same kind and message types, that runs ``behaviour`` instead."""
     make = getattr(grpc, f"{_kind_of(handler)}_rpc_method_handler")
     return make(behaviour, handler.request_deserializer, handler.response_serializer)
 
@@ -75,7 +75,7 @@ def _kind_of(handler: Any) -> str:
 
 
 def _is_marked(behaviour: Any, is_of_kind: Callable[[object], bool]) -> bool:
-    """Whether it is such a function, also behind a decorator or as an object's ``__call__``."""
+    """Whether ``behaviour``, the function that it wraps, or its ``__call__`` method satisfies ``is_of_kind``."""
     return any(map(is_of_kind, (behaviour, inspect.unwrap(behaviour), type(behaviour).__call__)))
 
 
@@ -94,7 +94,7 @@ class _PlainCall:
         threading.Thread(target=copy_context().run, args=(self._run,), name="handler", daemon=True).start()
         try:
             result = await shield(self._outcome, self._context.end)
-            # A plain function, such as a lambda, may only pass the call on to a coroutine.
+            # A plain function, such as a lambda, may just return the coroutine of an async handler.
             return await result if inspect.isawaitable(result) else result
         finally:
             self._context.end()
@@ -123,7 +123,7 @@ class _PlainCall:
 
 
 class _BlockingContext:
-    """The context as a plain handler knows it from ``grpc.ServicerContext``."""
+    """Gives a plain handler the blocking interface of ``grpc.ServicerContext``."""
 
     def __init__(self, context: CallContext, loop: asyncio.AbstractEventLoop) -> None:
         self._context = context
@@ -134,7 +134,7 @@ class _BlockingContext:
         self._waits: set[Future[Any]] = set()
 
     def __getattr__(self, name: str) -> Any:
-        """The member of gRPC's context; a method that has to be awaited blocks instead, except on the loop."""
+        """Delegate to gRPC's context.  Outside the event loop, its async methods become blocking calls."""
         member = getattr(self._context, name)
         must_block = name in _AWAITED and not is_on(self._loop)
         return partial(self._wait_for, member) if must_block else member
@@ -163,7 +163,7 @@ class _BlockingContext:
             return not self._has_ended
 
     def end(self) -> None:
-        """The handler has returned, or its caller has gone."""
+        """Cancel blocked calls and schedule the callbacks, once the handler has returned or its caller is gone."""
         with self._lock:
             self._has_ended = True
             for wait in self._waits:

@@ -27,13 +27,13 @@ from matchengine.replication.admission.own_calls import is_built_in
 
 
 class Interceptors(NamedTuple):
-    """The interceptors of a node: those of ``tracing`` tools, and the program's ``own``."""
+    """A node's interceptors: ``tracing`` from tracing tools, and ``own`` from the user's program."""
 
     tracing: Sequence[grpc.aio.ServerInterceptor] = ()
     own: Sequence[grpc.aio.ServerInterceptor] = ()
 
     def around(self, handler: Any, method: str) -> Serve:
-        """What serves the calls of ``handler`` through the interceptors that apply to ``method``."""
+        """Return a coroutine function that runs ``handler`` inside the interceptors that apply to ``method``."""
         serve = coroutine_of(handler)
         chain = self._chain_for(handler, method)
         return _InterceptedMethod(chain, handler, method, serve).serve if chain else serve
@@ -55,7 +55,7 @@ class _InterceptedMethod:
         self._serve = serve
 
     async def serve(self, request: Any, context: CallContext) -> Any:
-        # Interceptors expect a message and a whole context.
+        # Skip the interceptors, which expect a parsed message and a complete gRPC context.
         if request is UNPARSABLE or isinstance(cast("object", context), CarriedCall):
             return await self._serve(request, context)
         # Interceptors do not close the generators that they wrap, so the call itself has to end its handler.
@@ -93,12 +93,12 @@ class _QueuedWrites:
         self.queue: asyncio.Queue[Any] = asyncio.Queue()
 
     async def write(self, response: Any) -> None:
-        """Wait until the response is sent, so that a slow caller slows the handler."""
+        """Wait until the response is sent, so that a slow caller applies backpressure to the handler."""
         self.queue.put_nowait(response)
         await self.queue.join()
 
     def __getattr__(self, name: str) -> Any:
-        """Everything else is the context's own."""
+        """Delegate everything else to the real context."""
         return getattr(self._context, name)
 
 

@@ -1,8 +1,9 @@
 """Ends the connections of clients when the process has more resident memory than ``--memory``.
 
-No quota sees what gRPC buffers: requests that are incomplete or unread, and answers that the client does not take.
-That grows with the number of calls, so the client with the most goes first, and all clients if that is not enough.
-What remains then is the process's own, such as the state, and the threshold moves above it.
+No quota covers gRPC's own buffers: incomplete or unread requests, and responses that the client does not read.  These
+buffers grow with the number of calls, so the client with the most calls is disconnected first, and then all clients if
+that is not enough.  Any remaining memory belongs to the process itself, such as the state, so the threshold is raised
+above it.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from matchengine.util import system
 
 logger = logging.getLogger(__name__)
 
-#: The polls of each step: the memory of a connection is free only when all its calls have ended.
+#: How often each stage of load shedding polls: a connection's memory is freed only after all its calls have ended.
 _POLLS: Final = 10
 
 
 class OpenConnection(NamedTuple):
-    """A connection of ``client``, a certificate or a host, with this many open ``calls``."""
+    """A connection with its number of open ``calls``; ``client`` is the certificate's identity, or else the host."""
 
     client: str
     calls: int
@@ -52,7 +53,7 @@ def warn_of_unreachable_limit(max_bytes: int) -> None:
 
 
 def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection]:
-    """Those of the client that has the most connections and calls."""
+    """The connections of the client that has the most connections and calls combined."""
     weights = Counter[str]()
     for each in connections:
         weights[each.client] += 1 + each.calls
@@ -61,7 +62,7 @@ def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection
 
 
 class MemoryLimit:
-    """Keeps the process at ``max_bytes``, 0: at any size.  Each of the ``ports`` lists its clients' connections."""
+    """Keeps the process within ``max_bytes`` (0 for no limit).  Each of ``ports`` lists a port's client connections."""
 
     POLL_S: Final = 0.05
 
@@ -70,14 +71,14 @@ class MemoryLimit:
         self._max_bytes = self._threshold = max_bytes
 
     async def check(self) -> None:
-        """Return when the process is below the threshold."""
+        """If the process is above the threshold, shed connections; if that does not help, raise the threshold."""
         if not self._max_bytes:
             return
         is_over = resident_bytes() > self._threshold
         if is_over and (await self._shed(of_heaviest_client) or await self._shed(list)):
             return
         used = resident_bytes()
-        # Clients keep a sixteenth of the limit beside a process that has outgrown it.
+        # If the process itself has outgrown the limit, still leave clients a sixteenth of the limit as headroom.
         above_used = max(self._max_bytes, used + self._max_bytes // 16)
         self._threshold = above_used if is_over else min(self._threshold, above_used)
         if is_over:
@@ -85,7 +86,7 @@ class MemoryLimit:
             logger.warning(text, {"own": used // 2**20, "most": self._max_bytes // 2**20})
 
     async def _shed(self, choose: Callable[[list[OpenConnection]], list[OpenConnection]]) -> bool:
-        """Choose connections anew at each poll, and end them; returns whether that has freed enough."""
+        """At each poll, close the connections that ``choose`` selects; returns whether that has freed enough memory."""
         for _ in range(_POLLS):
             await asyncio.to_thread(system.return_freed_memory)
             if (used := resident_bytes()) <= self._threshold:
@@ -101,5 +102,5 @@ class MemoryLimit:
                 sizes = {"used": used // 2**20, "most": self._max_bytes // 2**20}
                 logger.warning(text, {"count": len(chosen), "client": chosen[0].client, **sizes})
             await asyncio.sleep(self.POLL_S)
-        gc.collect()  # what has ended may be part of a cycle, and a node collects old ones rarely
+        gc.collect()  # ended calls may be in reference cycles, and a node rarely runs a full collection
         return False

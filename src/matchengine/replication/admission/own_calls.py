@@ -1,4 +1,4 @@
-"""Tells the calls to a program's own services from those to the built-in ones, and waits for the former."""
+"""Distinguishes a program's own services from the built-in ones, and lets the node wait for their calls to end."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class OwnCalls:
         self._all_ended.set()
 
     def counted(self, serve: Serve) -> Serve:
-        """``serve``, whose calls count here."""
+        """Wrap ``serve`` so that its calls are counted while they are in flight."""
 
         async def serve_counted(request: Any, context: CallContext) -> Any:
             self._count += 1

@@ -1,4 +1,4 @@
-"""The sockets that gRPC has accepted, found among the file descriptors of the process: gRPC itself tells of none."""
+"""Finds the sockets that gRPC has accepted by scanning the process's file descriptors; gRPC does not expose them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _PER_TURN: Final = 20
 
 
 class AcceptedSocket(NamedTuple):
-    """A connection: its file descriptor, the other end, and how many bytes came from there."""
+    """An accepted connection: its file descriptor, the peer's address, and the number of bytes received."""
 
     descriptor: int
     peer: tuple[str, int]
@@ -25,16 +25,17 @@ class AcceptedSocket(NamedTuple):
 
     @property
     def name(self) -> str:
-        """What gRPC calls the other end."""
+        """The peer's name in gRPC's notation."""
         host, port = self.peer[0].removeprefix("::ffff:"), self.peer[1]
         return f"ipv6:%5B{quote(host, safe=':')}%5D:{port}" if ":" in host else f"ipv4:{host}:{port}"
 
 
 class AcceptedSockets:
-    """Those that were accepted at ``port``; to be used with ``with``.
+    """A context manager that finds and closes the connections accepted on ``port``.
 
-    A thread of gRPC may close a descriptor at any moment, after which it stands for something else.  So each is used
-    through a copy, whose number is reserved for the time when none is free.
+    A gRPC thread may close a descriptor at any moment, and its number may then be reused.  So each descriptor is
+    inspected through a duplicate.  The duplicate's number is reserved in advance, so that this works even when the
+    process has run out of descriptors.
     """
 
     def __init__(self, port: int) -> None:
@@ -50,7 +51,7 @@ class AcceptedSockets:
         os.close(self._null)
 
     async def among(self, candidates: Collection[int]) -> list[AcceptedSocket]:
-        """The connections among file descriptors."""
+        """The port's connections among the file descriptors in ``candidates``."""
         accepted = []
         for number, descriptor in enumerate(candidates):
             with self._socket_at(descriptor) as found:
@@ -69,7 +70,7 @@ class AcceptedSockets:
 
     @contextmanager
     def _socket_at(self, descriptor: int) -> Iterator[socket.socket | None]:
-        """The socket of the port behind a descriptor; None for all else.  An error of the system ends the block."""
+        """Yield the descriptor's socket if it belongs to the port, else None.  An OSError silently ends the block."""
         found, is_of_port = None, False
         with suppress(OSError):  # closed in the meantime, or no socket
             os.dup2(descriptor, self._copy, inheritable=False)
@@ -81,5 +82,5 @@ class AcceptedSockets:
         finally:
             if found is not None:
                 found.detach()
-            # A copy that stayed would keep the connection open.
+            # Drop the duplicate, which would otherwise keep the connection open.
             os.dup2(self._null, self._copy, inheritable=False)
