@@ -1,8 +1,9 @@
 """The session rules of library level 1.
 
-Compared with level 0: the leader chooses session ids, the sessions of one client name are bounded, and expiry does not
-depend on the stamps of entries.  A session is closed to make room for others only if it holds more than its allowance.
-Which sessions have ended, and why, is remembered.
+At level 0, one client can use up all sessions or all memory for answers, and a wrong clock can expire every session.
+From level 1 on, the leader chooses session ids, the number of sessions per client name is limited, and expiry does not
+depend on entry timestamps.  A session is evicted to make room for others only if it holds more than its allowance.  The
+table remembers which sessions have ended, and why.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from matchengine.replication.sessions.table import Session, SessionLimits, Sessi
 
 
 class EndReason(IntEnum):
-    """Why a session was ended by others than its client; the numbers are in snapshots."""
+    """Why a session ended without its client closing it.  The numbers are stored in snapshots."""
 
     EVICTED = 1
     EXPIRED = 2
@@ -50,11 +51,11 @@ class BoundedTable(SessionTable):
         super().__init__(limits)
         #: The number of sessions of each client name.
         self.names: dict[str, int] = {}
-        #: The sessions that ended last, by id, the oldest end first.
+        #: The most recently ended sessions by id, oldest first.
         self.endings: dict[int, Ending] = {}
 
     def adopt(self, table: SessionTable, index: int) -> None:
-        """Take over the sessions of a table of level 0, with the entry at ``index`` as the last one of each."""
+        """Take over the sessions of a level 0 table, and treat ``index`` as each session's last entry."""
         self.now = table.now
         self.answer_bytes = table.answer_bytes
         for session_id, session in table.sessions.items():
@@ -80,7 +81,7 @@ class BoundedTable(SessionTable):
         return super().room(name)
 
     def is_full(self, session: Session) -> bool:
-        """Whether the session must acknowledge answers first; what others hold does not matter at this level."""
+        """Whether the session must acknowledge answers first; at this level, other sessions' usage does not matter."""
         return self.is_full_with(len(session.answers), session.answer_bytes)
 
     def last_entries(self) -> Iterator[LastEntry]:
@@ -90,7 +91,7 @@ class BoundedTable(SessionTable):
     # --- changing --------------------------------------------------------------------------
 
     def open(self, session_id: int, name: str, index: int) -> tuple[SessionStatus, int]:
-        """Open a session with this id, which must not be in use or that of a remembered session."""
+        """Open a session with this id, unless the id is 0 or belongs to an open or remembered session."""
         if session_id == 0 or session_id in self.sessions or session_id in self.endings:
             return SessionStatus.ID_TAKEN, 0
         status = self.room(name)
@@ -113,7 +114,7 @@ class BoundedTable(SessionTable):
         return self._end_all(list(self.sessions.items()), index)
 
     def expire(self, idle_ns: int) -> int:
-        """Do nothing: a leader with a wrong clock could end every session by its stamps."""
+        """Do nothing: with expiry by timestamps, a leader with a wrong clock could end every session."""
         del idle_ns
         return 0
 
@@ -122,14 +123,14 @@ class BoundedTable(SessionTable):
         ended = 0
         for each in idle:
             session = self.sessions.get(each.session_id)
-            # Otherwise the client was heard after the leader had proposed this entry.
+            # A newer last entry means that the client was active after the leader had found it idle.
             if session is not None and session.last_entry == each.entry:
                 self._end(each.session_id, session, EndReason.EXPIRED, index)
                 ended += 1
         return ended
 
     def end_number(self, number: int, index: int) -> int:
-        """Close the session that the entry ``number`` opened; returns how many."""
+        """Close the session that was opened by the entry at index ``number``; returns how many were closed."""
         return self._end_all([(i, s) for i, s in self.sessions.items() if s.number == number], index)
 
     def end_named(self, name: str, index: int) -> int:
@@ -137,10 +138,10 @@ class BoundedTable(SessionTable):
         return self._end_all([(i, s) for i, s in self.sessions.items() if s.name == name], index)
 
     def _make_room(self, executing: Session) -> None:
-        """Close sessions that hold more than their allowance, until all answers fit.
+        """Evict sessions that hold more than their allowance, until all cached answers fit.
 
-        The one whose oldest answer has waited longest goes first: its client is the least likely to come back.  The one
-        that has just executed stays, or its client could never see the answer.
+        The session with the oldest unacknowledged answer goes first, because its client is the least likely to come
+        back.  The ``executing`` session is spared, or its client could never see the new answer.
         """
         allowance = self.limits.allowance
         holders = [
@@ -148,7 +149,7 @@ class BoundedTable(SessionTable):
             for session_id, s in self.sessions.items()
             if s.answer_bytes > allowance and s is not executing
         ]
-        # Sessions that hold the same answer stay in the order of their opening, so all replicas have the same order.
+        # The sort is stable, so ties stay in the order in which the sessions were opened, the same on all replicas.
         for _, session_id in sorted(holders, key=itemgetter(0)):
             if self.answer_bytes <= self.limits.answer_bytes:
                 return
@@ -164,7 +165,7 @@ class BoundedTable(SessionTable):
         self.close(session_id)
 
     def note(self, ending: Ending) -> None:
-        """Remember why a session ended, and forget the oldest end if there are too many."""
+        """Remember why a session ended, and forget the oldest such record if there are too many."""
         self.endings[ending.id] = ending
         if len(self.endings) > self.limits.endings:
             del self.endings[next(iter(self.endings))]

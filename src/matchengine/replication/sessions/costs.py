@@ -1,6 +1,8 @@
-"""How long the recent commands of each session took at this node, and how many it may therefore have in flight.
+"""Sizes each session's window of commands in flight from the measured cost of its recent commands.
 
-Rules of this file.  Costs differ between replicas, so no command's result depends on them, and no snapshot has them.
+A large window is needed for throughput with cheap commands, but with slow commands it makes other clients wait.
+
+Rules of this file.  Measured costs differ between replicas, so they never affect a command's result or a snapshot.
 """
 
 from __future__ import annotations
@@ -8,21 +10,21 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-#: The commands that a session may always have in flight, also before their cost is known.
+#: The number of commands that a session may always have in flight, even before their cost is known.
 MIN_WINDOW: Final = 64
-#: Beyond that, its commands in flight take no longer than this together, because other clients wait behind them.
+#: Above MIN_WINDOW, a window holds at most this much execution time, because other clients queue behind it.
 _WINDOW_S: Final = 0.025
 _UNKNOWN_COST_S: Final = _WINDOW_S / MIN_WINDOW
 #: Keeps the window finite.
 _MIN_COST_S: Final = 1e-6
-#: The weight of the last command in the average: one cheap command says little about the thousand after it.
+#: The weight of the newest sample in the moving average: one cheap command says little about the next thousand.
 _WEIGHT: Final = 1 / 32
-#: A session's cost is forgotten after one to two such periods without a command: its next work may be of another kind.
+#: A session's cost is forgotten after one to two idle periods of this length, because its workload may have changed.
 _PERIOD_S: Final = 2.0
 
 
 class CommandCosts:
-    """The moving average of each session, by its number."""
+    """An exponential moving average of each session's time per command, keyed by session number."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
         self.now_s = now_s
@@ -31,7 +33,7 @@ class CommandCosts:
         self._earlier: dict[int, float] = {}
 
     def add(self, session: int, began_s: float) -> None:
-        """A command that began at ``began_s`` has its answer."""
+        """Record the cost of a command that began at ``began_s`` and has just finished."""
         now_s = self.now_s()
         cost_s = self._cost_s(session, now_s)
         self._recent[session] = cost_s + (now_s - began_s - cost_s) * _WEIGHT

@@ -1,14 +1,14 @@
-"""Commands with a deadline, which are executed by then or never; from library level 6 on.
+"""Commands with a deadline, which are executed by that time or never; from library level 6 on.
 
-Such a command has :data:`TIMED` in its ``acknowledged``, so it fits every envelope.  Before its idempotency key, if it
-has one, its payload begins with::
+Such a command sets the flag :data:`TIMED` in its ``acknowledged`` field, so it needs no new kind of envelope.  Its
+payload begins as follows, ahead of any idempotency key::
 
     i64 the deadline, in nanoseconds since the epoch
 
-Rules of this file.  A command is late if its entry is stamped after its deadline.  The stamp counts and not the time of
-the sessions, because one stamp from a fast clock would otherwise make every later command late.  A late command uses up
-its sequence, and leaves its key free.  Deadline and key belong to the command, so the commands of one entry each have
-their own.
+Rules of this file.  A command is late if its entry's timestamp is after its deadline.  The entry's own timestamp is
+used, not the session table's time, which never goes back: one timestamp from a fast clock would make every later
+command late.  A late command consumes its sequence number, but not its idempotency key.  Deadline and key belong to the
+command, so each command in an entry has its own.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from typing import Final
 from matchengine.replication.sessions.envelopes import SessionCommand
 from matchengine.replication.sessions.request_table import TABLED, table_of
 
-#: No command that can be executed acknowledges this many answers.
+#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
 TIMED: Final = 1 << 62
 _DEADLINE: Final = Struct("<q")
 
 
 def with_deadline(command: SessionCommand, deadline_ns: int) -> SessionCommand:
-    """The command as the log has it."""
+    """Encode the deadline into the command, as it is stored in the log."""
     payload = _DEADLINE.pack(deadline_ns) + command.payload
     return SessionCommand(command.session_id, command.sequence, command.acknowledged | TIMED, payload)
 
@@ -46,7 +46,7 @@ def _deadline_of(command: SessionCommand) -> int | None:
 
 
 def split_deadline(command: SessionCommand) -> tuple[SessionCommand, int | None]:
-    """The arguments of :func:`with_deadline`; a command without a deadline stays as it is."""
+    """The inverse of :func:`with_deadline`; a command without a deadline is returned unchanged, with None."""
     deadline_ns = _deadline_of(command)
     if deadline_ns is None:
         return command, None

@@ -57,7 +57,7 @@ LEVELS: Final = Struct("<HH")
 #: A session's id and the index of its last entry, in the payload of EXPIRE_SESSIONS.
 LAST_ENTRY: Final = Struct("<QQ")
 MAX_CLIENT_NAME_BYTES: Final = 64
-#: Up to this size, copying a payload behind its header costs less than to keep both.
+#: Up to this size, appending a payload to its header is cheaper than keeping the two as separate chunks.
 _SHORT: Final = 4096
 #: Ids use all 64 bits.
 MAX_SESSION_ID: Final = 2**64 - 1
@@ -99,7 +99,7 @@ class SessionStatus(IntEnum):
     KEY_USED = 15
 
 
-#: For the way of every command.  In Python 3.11 a member of an enum is slow to look up, and slower to find by number.
+#: An alias for the hot path.  In Python 3.11, looking up an enum member is slow, and finding one by value is slower.
 SESSION_OK: Final = SessionStatus.OK
 _COMPRESSED_START: Final = bytes((VERSION, EnvelopeKind.COMPRESSED_COMMAND))
 _STATUSES: Final = {status.value: status for status in SessionStatus}
@@ -113,7 +113,7 @@ class LastEntry(NamedTuple):
 
 
 class SessionCommand(msgspec.Struct, frozen=True, gc=False):
-    """One command of a session, with its number and that of the last answer that the client has received."""
+    """One command of a session, with its ``sequence`` number and the highest one that the client has an answer for."""
 
     session_id: int
     sequence: int
@@ -147,7 +147,7 @@ def command_envelope(session_id: int, sequence: int, acknowledged: int, payload:
 def compressed_envelope(command: SessionCommand) -> bytes:
     """The entry that carries one command, compressed if that saves an eighth; from library level 3 on."""
     if len(command.payload) > MAX_COMMAND_BYTES:
-        return command.envelope()  # for the backend to refuse: its block might fit an entry, but no node expands it
+        return command.envelope()  # too large, so let the backend refuse it; no node would decompress it
     block = compress(command.payload)
     if len(block) > len(command.payload) * 7 // 8:
         return command.envelope()
@@ -156,7 +156,7 @@ def compressed_envelope(command: SessionCommand) -> bytes:
 
 
 def decode_compressed(data: bytes) -> SessionCommand | None:
-    """The command in an entry of the kind COMPRESSED_COMMAND; None if its payload is not the block of a command."""
+    """The command in a COMPRESSED_COMMAND entry; None if the payload is invalid, or expands beyond the limit."""
     _, _, _, session_id, sequence, acknowledged = ENVELOPE.unpack_from(data)
     try:
         return SessionCommand(session_id, sequence, acknowledged, decompress(data[ENVELOPE.size :], MAX_COMMAND_BYTES))
@@ -165,7 +165,7 @@ def decode_compressed(data: bytes) -> SessionCommand | None:
 
 
 def expanded_size(data: bytes) -> int:
-    """The size of the command in an entry of the kind COMPRESSED_COMMAND; 0 for any other entry."""
+    """The decompressed size of the command in a COMPRESSED_COMMAND entry; 0 for any other entry."""
     return stated_size(data[ENVELOPE.size :]) if data.startswith(_COMPRESSED_START) else 0
 
 
@@ -175,7 +175,7 @@ def close_envelope(session_id: int) -> bytes:
 
 
 def repair_time_envelope() -> bytes:
-    """The entry that ends the effect of stamps from a clock that was ahead."""
+    """The entry that sets the sessions' time back, after a clock that was ahead has timestamped entries."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.REPAIR_TIME, 0, 0, 0, 0)
 
 
@@ -196,7 +196,7 @@ def expire_sessions_envelope(idle: Iterable[LastEntry]) -> bytes:
 
 
 def end_session_envelope(number: int) -> bytes:
-    """The entry with which an operator ends the session of this number, the index of the entry that opened it."""
+    """The entry with which an operator ends the session that was opened by the entry at index ``number``."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.END_SESSIONS, 0, 0, number, 0)
 
 
@@ -225,7 +225,7 @@ def decode_answer(answer: Answer) -> SessionAnswer:
 
 
 def answered_at(answer: Answer) -> tuple[int, int]:
-    """Where the command of this answer was executed: the index of its entry, and its place there."""
+    """Where this answer's command was executed: the index of its entry, and its position within that entry."""
     _, _, place, value = ANSWER.unpack_from(chunks_of(answer)[0])
     return value, place
 

@@ -1,4 +1,6 @@
-"""An entry that carries the commands of several sessions: its bytes, execution and answer; from library level 2 on.
+"""Group commit: one entry that carries the commands of several sessions; from library level 2 on.
+
+An entry for each small command would spend most of its cost on replication, so the leader coalesces commands.
 
 The payload of a COMMANDS envelope has a row for each command, then the commands without gaps (little-endian)::
 
@@ -10,9 +12,9 @@ order in which the client sent them.
 The payload of the answer has the size of each command's answer as u64, then these answers.  Each is complete, as if the
 command had an entry of its own.
 
-Rules of this file: the commands are executed in their order, and each is admitted only when its turn has come,
-because an earlier one may have ended its session or be the same command.  Where a step ends has no effect on
-any answer.
+Rules of this file.  The commands are executed in order.  Each is checked against its session only just before it runs,
+because an earlier command may have evicted that session, or may be a duplicate.  The division into steps never affects
+an answer.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ from matchengine.util.answers import Answer, behind, chunks_of, divided, from_ch
 
 #: A command's session, sequence, acknowledgement and size.
 COMMAND_ROW: Final = Struct("<QQQI")
-#: An answer has 16 bits for the place of its command.
+#: An answer stores its command's position within the entry in 16 bits.
 MAX_COMMANDS: Final = 2**16
 _SIZE_BYTES: Final = 8
 
@@ -91,7 +93,7 @@ def encode_answers(index: int, answers: Sequence[Answer]) -> tuple[bytes, ...]:
 
 
 def split_answers(answer: Answer, count: int) -> list[Answer]:
-    """The answer to each of the ``count`` commands of an entry; that of a refused entry holds for all of them."""
+    """Split an entry's answer among its ``count`` commands; if the entry was refused, each gets that refusal."""
     head = chunks_of(answer)[0]
     _, status, _, _ = ANSWER.unpack_from(head)
     if status != SessionStatus.OK:
@@ -102,19 +104,20 @@ def split_answers(answer: Answer, count: int) -> list[Answer]:
 
 # --- grouped execution ---------------------------------------------------------------------
 
-#: Begins the command at this place of the entry, or answers it at once.
+#: Starts executing the command at the given position in the entry, or returns its answer at once.
 Begin: TypeAlias = Callable[[SessionCommand, int], Answer | Execution]
 
-#: The work of one step, in bytes of commands and answers: about 250 single orders, which take 1 to 2 ms.  Each command
-#: counts as some bytes more, for the work that does not depend on its size.
+#: The work budget of one step, in bytes of commands and answers: about 250 single orders, which take 1 to 2 ms.  Each
+#: command is charged _COMMAND_BYTES extra for its fixed cost.
 _STEP_BYTES: Final = 128 * 1024
 _COMMAND_BYTES: Final = 256
 
 
 class GroupedExecution:
-    """See :class:`matchengine.replication.contracts.state_machine.Execution`; ``index`` is that of the entry.
+    """The :class:`~matchengine.replication.contracts.state_machine.Execution` of the entry at ``index``.
 
-    A step ends after enough work, or after the command at which ``is_over()``.  It then calls ``on_step``.
+    A step ends when its work budget is spent, or when ``is_over()`` is true after a command.  It then calls
+    ``on_step``.
     """
 
     __slots__ = ("_answers", "_begin", "_commands", "_index", "_is_over", "_on_step", "_running")
@@ -156,7 +159,7 @@ class GroupedExecution:
         return encode_answers(self._index, answers) if len(answers) == len(commands) else None
 
     def _go_on_with(self, begun: tuple[bytes, ...] | Execution) -> Answer | None:
-        """The answer to the command whose turn it is; None if it needs another step."""
+        """Run one step of the current command; returns its answer, or None if it needs another step."""
         if isinstance(begun, tuple):
             return begun
         chunks = begun.step()

@@ -1,18 +1,21 @@
-"""Commands with an idempotency key, which take effect once in whichever sessions they come; from library level 4 on.
+"""Idempotency keys, which deduplicate commands across sessions; from library level 4 on.
 
-A gateway that gets a request twice, or two gateways, send it as two commands.  The key says that they are one.  Such a
-command has :data:`KEYED` in its ``acknowledged``, so it fits every envelope, and its payload begins with::
+If a client retries a request, at the same gateway or another, the request becomes two commands, which sequence numbers
+cannot match up.  A shared key marks them as duplicates.  Such a command sets the flag :data:`KEYED` in its
+``acknowledged`` field, so it needs no new kind of envelope.  Its payload begins with::
 
     16 bytes key | i64 when the request was made, in nanoseconds since the epoch
 
-Rules of this file.  Memory is bounded, so keys are forgotten, the oldest first.  An unknown key is executed only if its
-request was made after all that have been forgotten.  So a repetition is refused, however late it comes.
+Rules of this file.  Memory is bounded, so keys are evicted, oldest first.  A command with an unknown key is executed
+only if its request was made after every request whose key was evicted.  So a duplicate is never executed, however late
+it comes.
 
-From library level 5 on, a key belongs to the owner of its first command.  The command of another owner is executed
-under its :func:`second_name`.  A command without an owner gets the first answer to its key, because older gateways ask
-for their answers in that way; and the first answer to such a command is that of every owner.
+From library level 5 on, a key belongs to the owner of the first command that used it.  Another owner's command with
+that key is executed under its :func:`second_name`.  A command without an owner always gets the key's first answer,
+because that is how older gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
 
-From library level 6 on, the requests in the table of a command have keys too.  Both kinds find each other's answers.
+From library level 6 on, the requests in a command's :class:`RequestTable` have keys too.  They share one namespace with
+the keys of whole commands.
 """
 
 from __future__ import annotations
@@ -43,41 +46,42 @@ from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER, 
 from matchengine.replication.sessions.table import SessionLimits
 from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 
-#: No command that can be executed acknowledges this many answers.
+#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
 KEYED: Final = 1 << 63
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
 #: What a key adds to the size of its command.
 KEY_SIZE: Final = _KEY.size
-#: The web gateway accepts a signature for 61 s, and sends its commands within 8 s more.
+#: How long keys are kept.  The web gateway accepts a signature for 61 s, and sends its commands within another 8 s.
 KEPT_NS: Final = 90 * 10**9
-#: A later time counts as this far ahead of the log's.  Otherwise one wrong clock would have all requests refused.
+#: A request's time is capped at this far ahead of the log's time.  Otherwise, evicting one key from a wrong clock would
+#: move ``forgotten_ns`` into the future, and all requests would be refused.
 MAX_AHEAD_NS: Final = 10 * 10**9
-#: What a key takes in memory beside its answer.
+#: The memory that a key needs in addition to its answer.
 OVERHEAD_BYTES: Final = 256
-#: How exactly the leader knows the age of the keys that it counts.
+#: The resolution of request times in the index with which the leader counts recent keys.
 _SPAN_NS: Final = 10**8
 
 
 class IdempotencyKey(NamedTuple):
-    """The name of a request, of KEY_BYTES that others cannot guess, and when it was made."""
+    """A request's unguessable name, KEY_BYTES long, and the time at which the request was made."""
 
     name: bytes
     made_ns: int
 
 
 def second_name(name: bytes, owner: int) -> bytes:
-    """The name that stands for an owner's key if another owner has used that key first."""
+    """The name under which an owner's key is stored if another owner has used the same key first."""
     return blake2b(b"%d" % owner, key=name, digest_size=KEY_BYTES).digest()
 
 
 def with_key(command: SessionCommand, key: IdempotencyKey) -> SessionCommand:
-    """The command as the log has it."""
+    """Encode the key into the command, as it is stored in the log."""
     payload = _KEY.pack(*key) + command.payload
     return SessionCommand(command.session_id, command.sequence, command.acknowledged | KEYED, payload)
 
 
 def split_key(command: SessionCommand) -> tuple[SessionCommand, IdempotencyKey | None]:
-    """The arguments of :func:`with_key`; a command without a key stays as it is."""
+    """The inverse of :func:`with_key`; a command without a key is returned unchanged, with None."""
     if command.acknowledged < KEYED or len(command.payload) < _KEY.size:
         return command, None
     payload, key = command.payload[_KEY.size :], IdempotencyKey(*_KEY.unpack_from(command.payload))
@@ -88,7 +92,8 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The answer to the first command with a key, which was executed at the log's time ``executed_ns``."""
 
     name: bytes
-    #: The key of a request id has a checksum in the digits below a millisecond, unless :attr:`is_time_capped`.
+    #: When the request was made.  For a request id, the digits below a millisecond hold a checksum, unless
+    #: :attr:`is_time_capped`.
     made_ns: int
     executed_ns: int
     answer: bytes
@@ -96,7 +101,7 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def names(self) -> Sequence[bytes]:
-        """The names under which it is found."""
+        """The key names under which this answer is stored."""
         return (self.name,)
 
     @property
@@ -110,9 +115,9 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class SharedAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The answer to a command with several requests, which is divided only when one of them is repeated.
+    """The answer to a command with several requests.  It is stored whole, and split only if a request is retried.
 
-    ``made_ns`` is when the latest of them was made.  The lists are columns of their :class:`RequestTable`.
+    ``made_ns`` is the time of the latest request.  The lists are columns of the command's :class:`RequestTable`.
     """
 
     names: list[KeyName]
@@ -127,19 +132,20 @@ KeptAnswer: TypeAlias = FirstAnswer | SharedAnswer
 
 
 class _Span(NamedTuple):
-    """The answers from a ``position`` up to the next span, whose requests were all made before ``end_ns``."""
+    """The answers from ``position`` up to the next span.  All their requests were made before ``end_ns``."""
 
     position: int
     end_ns: int
 
 
 class FirstAnswers:
-    """The answers by their keys.  ``forgotten_ns`` is when the latest request was made whose key is forgotten.
+    """The deduplication cache: the first answer for each idempotency key.
 
-    Only the commands of a ``divisible`` machine can have several requests.
+    ``forgotten_ns`` is the latest request time among the evicted keys.  Only the commands of a ``divisible`` machine
+    can have several requests.
 
-    The position of an answer is the number of bytes that were added before it.  Positions differ from node to node.
-    They let a new leader count the recent keys without a step for each of them.
+    An answer's position is a prefix sum: the number of bytes that were added before it.  Positions differ from node to
+    node.  They let a new leader total the size of the recent keys without visiting each key.
     """
 
     def __init__(self, limits: SessionLimits, divisible: Divisible | None = None) -> None:
@@ -166,7 +172,7 @@ class FirstAnswers:
         return self._spans[number].position if number < len(self._spans) else self._end_position
 
     def bytes_from(self, position: int) -> int:
-        """What the answers from this position on take."""
+        """The total bytes of the cached answers from this position on, including their keys."""
         return min(self._end_position - position, self._bytes)
 
     def unknown_among(self, names: Iterable[bytes]) -> list[bytes]:
@@ -174,7 +180,7 @@ class FirstAnswers:
         return list(filterfalse(self._by_name.__contains__, names))
 
     def kept_under(self, names: Iterable[bytes]) -> Iterable[KeptAnswer]:
-        """The answers to these names, undivided, and each of them once."""
+        """The cached answers for these names, without duplicates, and without splitting shared answers."""
         return {id(kept): kept for kept in map(self._by_name.get, names) if kept is not None}.values()
 
     # --- finding ---------------------------------------------------------------------------
@@ -184,9 +190,9 @@ class FirstAnswers:
         return self._by_name.keys().isdisjoint(names) and len(set(names)) == len(names)
 
     def are_new(self, names: Sequence[bytes], made_times: Sequence[int]) -> bool:
-        """Whether no command has been executed with any of these keys, of which there is at least one.
+        """Whether all these keys, of which there must be at least one, are certainly unused.
 
-        Second names are left to the leader, which logs the :meth:`names_in_use`.
+        Second names are not checked here: the leader substitutes them before logging, with :meth:`names_in_use`.
         """
         return min(made_times) > self.forgotten_ns and self.are_unknown(names)
 
@@ -203,19 +209,19 @@ class FirstAnswers:
             return key
         first = self.kept_for(key.name)
         second = second_name(key.name, owner)
-        # The other owner's key is older, and may be forgotten already.
+        # Check the second name on its own: the other owner's key is older, and may have been evicted already.
         if second in self._by_name or (first is not None and not first.is_for(owner)):
             return IdempotencyKey(second, key.made_ns)
         return key
 
     def find(self, key: IdempotencyKey, owner: int | None, index: int, place: int) -> Answer | None:
-        """The answer to the command at this place of the log, or None if it has to be executed."""
+        """The cached answer for this key, a FORGOTTEN answer at ``index`` and ``place``, or None for a new key."""
         if (first := self.kept_for(key.name)) is not None:
             return first.answer if first.is_for(owner) else _forgotten(index, place)
         return _forgotten(index, place) if key.made_ns <= self.forgotten_ns else None
 
     def kept_for(self, name: bytes) -> FirstAnswer | None:
-        """The first answer to the key with this name, unless the key is unknown."""
+        """The first answer for the key with this name; None if the key is unknown."""
         kept = self._by_name.get(name)
         if not isinstance(kept, SharedAnswer):
             return kept
@@ -224,7 +230,7 @@ class FirstAnswers:
         return FirstAnswer(name, kept.made_ns, kept.executed_ns, answer, _owner(kept.owners[request]))
 
     def _divided(self, answer: Answer, wanted: Sequence[range]) -> list[bytes]:
-        """The answers to some requests of a command, as far as they may be kept."""
+        """Extract the ``wanted`` requests' answers from a command's answer; an oversized one becomes FORGOTTEN."""
         assert self.divisible is not None
         index, place = answered_at(answer)
         max_bytes = self.limits.first_answer_bytes - ANSWER.size
@@ -237,21 +243,21 @@ class FirstAnswers:
     # --- keeping and forgetting ------------------------------------------------------------
 
     def remember(self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer) -> None:
-        """Keep the answer to a command that was executed, and forget what is too old or too much."""
-        # One sweep through a large book must not displace the keys of all others.
+        """Cache the answer to an executed command, and evict the keys that are too old or exceed the memory limit."""
+        # One huge answer, as from an order that sweeps a large book, must not evict everyone else's keys.
         is_large = size_of(answer) > self.limits.first_answer_bytes
         kept = _forgotten(*answered_at(answer)) if is_large else answer
         self.add(FirstAnswer(key.name, min(key.made_ns, now_ns + MAX_AHEAD_NS), now_ns, whole(kept), owner))
         self._forget(now_ns)
 
     def remember_all(self, table: RequestTable, now_ns: int, answer: Answer) -> None:
-        """The same for the requests of a command, which all have new keys."""
+        """Like :meth:`remember`, for all requests of a command.  Their keys must all be new."""
         if size_of(answer) <= self.limits.first_answer_bytes:
             made_ns = min(max(table.made_times), now_ns + MAX_AHEAD_NS)
             self.add(SharedAnswer(table.keys, made_ns, now_ns, whole(answer), table.owners, table.sizes))
             self._forget(now_ns)
             return
-        # The requests beside a sweep through a large book keep their answers.
+        # Too large to cache whole.  Split it, so that one request's huge answer does not cost the others theirs.
         answers = self._divided(answer, parts_of(table.sizes))
         for name, made_ns, owner, own in zip(table.keys, table.made_times, table.owners, answers, strict=True):
             self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own)
@@ -267,7 +273,10 @@ class FirstAnswers:
         self._end_position += size_bytes
 
     def turn_back(self, now_ns: int) -> None:
-        """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
+        """Cap all stored times after a repair has set the log's time back to ``now_ns``.
+
+        Otherwise new requests could be refused until the clock reaches the old time again.
+        """
         self.forgotten_ns = min(self.forgotten_ns, now_ns)
         earlier = self.in_order
         self.in_order = deque()
@@ -282,7 +291,7 @@ class FirstAnswers:
         while self.in_order and (self._is_too_full() or (left > 0 and self._has_aged(now_ns))):
             oldest = self.in_order.popleft()
             left -= len(oldest.names)
-            # The empty deque runs the loop without a step of Python for each name.
+            # A deque of length 0 consumes the iterator in C, which is faster than a Python loop.
             deque(map(self._by_name.pop, oldest.names), maxlen=0)
             self._bytes -= bytes_of(oldest)
             self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
@@ -302,7 +311,7 @@ def _owner(number: int) -> int | None:
 
 
 def bytes_of(kept: KeptAnswer) -> int:
-    """What an answer and its keys count against the memory for all keys."""
+    """The bytes that an answer and its keys count against the cache's memory limit."""
     return OVERHEAD_BYTES * len(kept.names) + len(kept.answer)
 
 

@@ -111,12 +111,12 @@ class SessionMachine:
         wrapped: object = None,
         context: ProgramContext | None = None,
     ) -> None:
-        """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour.
+        """Wrap ``inner``.  Only tests set ``limits``, because each level's limits are replicated behaviour.
 
-        ``wrapped`` is the machine to which ``inner`` passes all commands unchanged, if it only observes them.
+        If ``inner`` is only an observer that forwards all commands unchanged, ``wrapped`` is the machine behind it.
         """
         self.inner: Final = inner
-        #: Whoever calls ``inner`` or ``codec`` does so in this context.
+        #: Every call of ``inner`` or ``codec`` must run in this context.
         self.context: Final = context or ProgramContext()
         executing = inner if wrapped is None else wrapped
         #: Reads the commands of a :class:`matchengine.Machine`; None for any other state machine.
@@ -124,7 +124,7 @@ class SessionMachine:
         self.keeper: Final = keeper_of(inner)
         self._steps = steps_for(inner)
         self._begin_inner = _beginning_of(inner) if self._steps is None else self._steps.answer
-        #: Whether the commands run a user's code, whose time does not follow from their size.
+        #: Whether commands run a user's code, so that their execution time cannot be estimated from their size.
         self.is_program: Final = not isinstance(executing, ContextFree)
         self._is_step_over: Callable[[], bool] = lambda: False
         self._costs: CommandCosts | None = None
@@ -139,7 +139,7 @@ class SessionMachine:
         self.levels = Levels()
         #: The highest levels that this version can execute.
         self.newest_levels = newest_levels(inner)
-        #: What replicas compare of the entry that was begun last: the answers of the commands that it has executed.
+        #: The answers of the commands executed so far in the latest entry.  Replicas compare them to detect divergence.
         self.results: list[Answer] = []
         self._identity = 0
         #: Called when the cluster has got its identity, on the thread that applies or restores.
@@ -164,7 +164,7 @@ class SessionMachine:
 
     @property
     def time(self) -> int:
-        """The greatest stamp since the last repair, in nanoseconds since the epoch: equal on all replicas."""
+        """The latest entry timestamp since the last time repair, in ns since the epoch; equal on all replicas."""
         return self._table.now
 
     @property
@@ -197,11 +197,11 @@ class SessionMachine:
         return sum(owner_of(session.name) == identity for session in self._table.sessions.values())
 
     def refusal(self, session_id: int, sequence: int, acknowledged: int) -> SessionStatus:
-        """The status with which a command will certainly be refused; OK if it may be executed.
+        """Predict a command's refusal before it is proposed; OK if the command may be executed.
 
-        For use before the command is proposed.  Entries that are not applied yet may change the table, so
-        UNKNOWN_SESSION is not certain: one of them may open the session.  None of them acknowledges more than this
-        command, because a client sends its commands in order.
+        Entries that are not applied yet may still change the table.  So UNKNOWN_SESSION is not certain, because such an
+        entry may open the session.  SESSION_FULL is certain: a client sends its commands in order, so no earlier entry
+        acknowledges more than this command does.
         """
         session = self._table.sessions.get(session_id)
         if session is None:
@@ -209,12 +209,12 @@ class SessionMachine:
         if not self._table.is_full_with(len(session.answers), session.answer_bytes) or sequence <= session.last:
             return SESSION_OK
         if acknowledged <= session.acknowledged:
-            return SessionStatus.SESSION_FULL  # without reading every answer, for clients that repeat it at once
+            return SessionStatus.SESSION_FULL  # fast path, for clients that retry at once
         full = self._table.is_full_with(*session.held_beyond(acknowledged))
         return SessionStatus.SESSION_FULL if full else SessionStatus.OK
 
     def checked(self, command: SessionCommand) -> SessionCommand:
-        """What the leader logs for ``command``: itself, or a refusal if the machine cannot read it completely."""
+        """The command for the leader to log: ``command``, or a refusal marker if the machine cannot fully decode it."""
         if self.codec is None:
             return command
         bare, _ = split_key(command) if self.levels.library >= KEYED_COMMANDS else (command, None)
@@ -223,21 +223,21 @@ class SessionMachine:
         return msgspec.structs.replace(bare, payload=REFUSAL)
 
     def first_answer(self, name: bytes) -> FirstAnswer | None:
-        """What is kept for the idempotency key with this name."""
+        """The cached answer for the idempotency key with this name, or None."""
         return self._first_answers.kept_for(name)
 
     @property
     def first_answers(self) -> FirstAnswers:
-        """What is kept for all idempotency keys, only to be read.  A restore replaces the object."""
+        """The cache of all idempotency keys; callers must not change it.  A restore replaces the object."""
         return self._first_answers
 
     @property
     def forgotten_ns(self) -> int:
-        """When the latest request was made whose idempotency key is forgotten; 0 if none is."""
+        """The latest request time among the evicted idempotency keys; 0 if none was evicted."""
         return self._first_answers.forgotten_ns
 
     def with_keys_in_use(self, table: RequestTable) -> RequestTable:
-        """What the leader logs for ``table``, so that a request with an answer under its second key gets KEY_USED.
+        """The table for the leader to log, in which a request already answered under its second key will get KEY_USED.
 
         Gateways up to 0.7.0 could execute a request under its second key, and leave its first key unused.
         """
@@ -269,7 +269,7 @@ class SessionMachine:
         return list(self._table.last_entries()) if isinstance(self._table, BoundedTable) else []
 
     def endings(self, after: int = 0) -> list[Ending]:
-        """The sessions that entries behind the index ``after`` have ended, as far as they are remembered."""
+        """The remembered sessions that were ended by entries after the index ``after``, oldest first."""
         if not isinstance(self._table, BoundedTable):
             return []
         newest_first = takewhile(lambda ending: ending.index > after, reversed(self._table.endings.values()))
@@ -321,7 +321,7 @@ class SessionMachine:
         return self.inner.snapshot()
 
     def snapshot_around(self, inner: Iterator[bytes]) -> Iterator[bytes]:
-        """The same with other chunks in the place of the inner machine's."""
+        """Like :meth:`snapshot`, but with the given chunks in place of the inner machine's."""
         return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, inner)
 
     def bytes_to_copy(self) -> int:
@@ -346,7 +346,7 @@ class SessionMachine:
         self.inner.restore(chunks)
 
     def renew_identity(self, index: int, identity: int) -> None:
-        """Make this the state of another cluster, and raise the library level as far as an identity needs it.
+        """Give this state a new cluster identity, raising the library level if it is too low to have one.
 
         Like :meth:`end_sessions`, this is not a command.
         """
@@ -364,7 +364,8 @@ class SessionMachine:
 
     def _begin(self, entry: Entry) -> Answer | Execution:
         data = entry.data
-        # Clocks of leaders differ, and time must not go back.  Even a malformed entry counts, on every replica alike.
+        # Leaders' clocks differ, but time must not go back.  Even a malformed entry advances it, on every replica
+        # alike.
         self._table.now = max(self._table.now, min(entry.appended_at, LAST_STAMP))
         if len(data) < ENVELOPE.size:
             return encode_answer(SessionStatus.MALFORMED)
@@ -432,7 +433,7 @@ class SessionMachine:
 
     def _require_executable(self, levels: Levels, what: str) -> None:
         if not self.newest_levels.covers(levels):
-            # To go on would mean to execute the following entries by older rules than the other replicas.
+            # Continuing would execute the following entries under older rules than the other replicas use.
             raise NewerVersionError(
                 f"{what}: the cluster's feature level is {levels}, this version executes up to {self.newest_levels}; "
                 "start this node with the newer version"
@@ -586,10 +587,11 @@ class SessionMachine:
 
 
 def _beginning_of(machine: StateMachine) -> Callable[[Entry], bytes | Execution]:
-    """What begins a command in the cheapest way that ``machine`` has."""
+    """The cheapest function that ``machine`` offers for starting a command."""
     if not isinstance(machine, Interruptible):
         return partial(_answer_of, machine)
-    # By its class: a wrapper that has a ``begin`` of its own, and forwards other names, must see every command.
+    # Check the class, not the instance: a wrapper that defines ``begin`` and forwards other attributes must not be
+    # bypassed.
     return cast("Prompt", machine).begin_or_answer if issubclass(type(machine), Prompt) else machine.begin
 
 
@@ -631,9 +633,9 @@ class _Answered:
 
 
 class _Concluded:
-    """A command while the inner machine executes it; meanwhile the table does not change.
+    """A command that the inner machine is executing in steps; the session table does not change meanwhile.
 
-    ``conclude`` turns the answer of ``execution`` into that of this one.
+    When ``execution`` finishes, its answer is passed through ``conclude``.
     """
 
     __slots__ = ("_conclude", "_execution")
@@ -649,5 +651,5 @@ class _Concluded:
 
 
 def _then(begun: Answer | Execution, conclude: Callable[[Answer], Answer]) -> Answer | Execution:
-    """Pass an answer through ``conclude``, now or when it is there."""
+    """Pass an answer through ``conclude``, either now or when its execution finishes."""
     return conclude(begun) if isinstance(begun, ANSWER_TYPES) else _Concluded(begun, conclude)

@@ -1,6 +1,7 @@
-"""Commands that consist of the requests of several clients of a gateway; from library level 6 on.
+"""Commands in which a gateway coalesces the requests of several clients; from library level 6 on.
 
-Such a command has :data:`TABLED` in its ``acknowledged``, so it fits every envelope.  Its payload is::
+Each request still needs its own deadline and idempotency key, so the command carries them in a table.  It sets the flag
+:data:`TABLED` in its ``acknowledged`` field, so it needs no new kind of envelope.  Its payload is::
 
     u32 size of the table | the table, in MessagePack | one command of the machine, with the parts of all requests
 
@@ -8,10 +9,10 @@ The payload of its answer is::
 
     u16 number of requests | the status of each | the machine's answer
 
-Rules of this file.  Each request is judged as a command with its key and its deadline would be.  The machine gets only
-the parts of the requests with the status OK, and nothing at all if there is none.  A request with a used key gets
-KEY_USED and not its first answer, which may be large: its gateway asks for that with a command of its own.  If all
-requests are new and in time, which is usual, Python takes no step for any of them.
+Rules of this file.  Each request is checked as if it were a separate command with its own key and deadline.  The
+machine gets only the parts of the requests whose status is OK, and is not called if there are none.  A request whose
+key was used gets KEY_USED instead of its first answer, which may be large; the gateway fetches that answer with a
+separate command.  In the usual case, where all requests are new and in time, no Python loop runs over them.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from matchengine.replication.sessions.table import LAST_STAMP
 from matchengine.util.answers import Answer, behind, chunks_of, from_chunks, head
 from matchengine.util.decoded_types import prepared
 
-#: No command that can be executed acknowledges this many answers.
+#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
 TABLED: Final = 1 << 61
 KEY_BYTES: Final = 16
 NO_DEADLINE: Final = LAST_STAMP
@@ -43,7 +44,7 @@ _Time: TypeAlias = Annotated[int, msgspec.Meta(gt=0, le=LAST_STAMP)]
 
 
 class RequestTable(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The requests of a command, as columns.  ``sizes`` has how many parts of the command each one has.
+    """The requests of a command, stored as columns.  ``sizes`` is the number of parts in each request.
 
     The last three columns are all empty if the requests have no idempotency keys.
     """
@@ -64,7 +65,7 @@ class RequestTable(msgspec.Struct, frozen=True, array_like=True, gc=False):
             raise ValueError(f"keys, made_times and owners: they must all be empty, or all have {count} values")
 
     def only(self, wanted: list[bool]) -> RequestTable:
-        """The table of some of the requests."""
+        """A table with only the requests for which ``wanted`` is true."""
         columns = msgspec.structs.astuple(self)
         return RequestTable(*[list(compress(column, wanted)) for column in columns])
 
@@ -80,13 +81,13 @@ _decode_table: Final = msgspec.msgpack.Decoder(prepared(RequestTable)).decode
 
 
 def pack_table(table: RequestTable) -> bytes:
-    """What stands before the machine's command."""
+    """Encode the prefix that precedes the machine's command: the table's size, then the table."""
     packed = msgspec.msgpack.encode(table)
     return _TABLE_SIZE.pack(len(packed)) + packed
 
 
 def with_table(command: SessionCommand, table: RequestTable) -> SessionCommand:
-    """The command as the log has it."""
+    """Encode the table into the command, as it is stored in the log."""
     payload = pack_table(table) + command.payload
     return SessionCommand(command.session_id, command.sequence, command.acknowledged | TABLED, payload)
 
@@ -103,7 +104,7 @@ def table_of(command: SessionCommand) -> RequestTable | None:
 
 
 def without_table(command: SessionCommand) -> SessionCommand:
-    """The first argument of :func:`with_table`."""
+    """The original command that was passed to :func:`with_table`."""
     payload = command.payload[_end_of_table(command) :]
     return SessionCommand(command.session_id, command.sequence, command.acknowledged - TABLED, payload)
 
@@ -128,7 +129,7 @@ def with_statuses(statuses: bytes, answer: Answer) -> Answer:
 
 
 def split_statuses(payload: Answer, count: int) -> tuple[bytes, Answer] | None:
-    """The arguments of :func:`with_statuses`; None if this is not the answer to this many requests."""
+    """The inverse of :func:`with_statuses`; None unless ``payload`` answers exactly ``count`` requests."""
     size = _COUNT.size + count
     beginning = head(payload, size)
     if len(beginning) < size or not beginning.startswith(_COUNT.pack(count)):

@@ -30,7 +30,7 @@ _FRAME_ENDING: Final = 5
 _FRAME_FIRST_ANSWER: Final = 6
 _FRAME_SHARED_ANSWER: Final = 7
 _MAX_FRAME: Final = 64 * 1024 * 1024
-#: At level 0 a snapshot has the format of versions from before feature levels, so that they can read it.
+#: At level 0, snapshots keep the format from before feature levels, so that older versions can read them.
 _MAGIC: Final = b"MESS\x01"
 _LEVELED_MAGIC: Final = b"MESS\x02"
 _U64: Final = Struct("<Q")
@@ -78,14 +78,17 @@ class SessionSnapshotReader:
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self._reader = ChunkReader(chunks, "snapshot")
         self._now, self.levels = _read_head(self._reader)
-        #: That of the cluster; 0 if it has none.
+        #: The cluster's identity; 0 if it has none.
         self.identity = 0
         if self.levels.library >= CLUSTER_IDENTITY:
             (self.identity,) = _U64.unpack(self._reader.take(_U64.size))
 
     @contextmanager
     def read_into(self, table: SessionTable, first_answers: FirstAnswers) -> Generator[Iterator[bytes]]:
-        """Fill both, which must be empty and of these levels; yields the inner machine's chunks."""
+        """Fill ``table`` and ``first_answers``, and yield the inner machine's chunks.
+
+        Both must be empty, and made for this snapshot's levels.
+        """
         table.now = self._now
         has_keys = self.levels.library >= KEYED_COMMANDS
         if has_keys:
@@ -158,7 +161,7 @@ def _frames(
 
 
 def _chunks_of_answers(first_answers: list[KeptAnswer]) -> Iterator[bytes]:
-    """Many frames in each chunk: there may be a million, and a chunk can cost its writer a system call."""
+    """Coalesce the frames into large chunks: there may be a million frames, and each chunk can cost a system call."""
     chunk = bytearray()
     for kept in first_answers:
         chunk += _frame_of_answer(kept)

@@ -1,4 +1,4 @@
-"""The table of open sessions, with the rules of library level 0.  ``bounded.py`` has those of level 1."""
+"""The table of open sessions, with the rules of library level 0; the rules of level 1 are in ``bounded.py``."""
 
 from __future__ import annotations
 
@@ -10,44 +10,47 @@ from matchengine.replication.contracts.levels import KEY_SHARES, SESSION_RULES
 from matchengine.replication.sessions.envelopes import SESSION_OK, SessionStatus
 from matchengine.util.answers import Answer, size_of
 
-#: The latest time that a snapshot can hold.  A leader's clock may be wrong by any amount, so stamps are cut to it.
+#: The latest time that a snapshot can hold.  Timestamps are clamped to it, as a leader's clock may be arbitrarily
+#: wrong.
 LAST_STAMP: Final = 2**63 - 1
 
 
 class SessionLimits(msgspec.Struct, frozen=True):
-    """Bounds on the session table.  They are replicated behaviour: those of a level never change."""
+    """Limits on the session table.  They are replicated behaviour, so a level's limits never change."""
 
     sessions: int = 4096
-    #: What one session may hold before it has to acknowledge.
+    #: How many answers, and how many bytes, a session may cache before its client has to acknowledge some.
     answers_per_session: int = 1024
     answer_bytes_per_session: int = 32 * 1024 * 1024
-    #: What all sessions may hold together.  At library level 0 a session may hold one answer beyond it.  From level 1
-    #: on, sessions that hold more than :attr:`allowance` are closed to make room.
+    #: The bytes of cached answers in all sessions together.  At library level 0, each session may still cache one
+    #: answer beyond this limit.  From level 1 on, sessions that hold more than :attr:`allowance` are evicted to make
+    #: room.
     answer_bytes: int = 128 * 1024 * 1024
-    #: From level 1 on: one client name, as that of a client in a loop, cannot take all sessions.
+    #: From level 1 on: sessions per client name, so that a client that opens sessions in a loop cannot take them all.
     sessions_per_name: int = 1024
     #: From level 1 on: how many ended sessions are remembered, with the reason.
     endings: int = 4096
-    #: From level 4 on: the largest answer that is kept for an idempotency key, and what all keys may take together.
+    #: From level 4 on: the largest answer that is cached for an idempotency key, and the total bytes for all keys.
     first_answer_bytes: int = 256 * 1024
     first_answers_bytes: int = 32 * 1024 * 1024
-    #: From level 8 on: one command forgets old keys only until it has reached this number.  None for no limit.
+    #: From level 8 on: one command stops evicting expired keys once it has evicted this many.  None for no limit.
     aged_keys_at_once: int | None = None
 
     @property
     def allowance(self) -> int:
-        """The bytes that a session may hold without ever being closed to make room.
+        """The bytes that a session may hold without ever being evicted.
 
-        If every session holds this much, and one of them ``answer_bytes_per_session``, that makes ``answer_bytes``.
+        It is chosen so that ``answer_bytes`` suffices for every session's allowance plus one session's
+        ``answer_bytes_per_session``.
         """
         return max(0, self.answer_bytes - self.answer_bytes_per_session) // self.sessions
 
 
-#: The limits of library level 0, and those from level 1 on, which leave room for several answers to sweeps of 1,000,000
-#: orders, 176 MB each.
+#: The limits of library level 0, and the limits from level 1 on.  The latter leave room for several answers to a sweep
+#: of 1,000,000 orders, at 176 MB each.
 LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
-#: An order with a request id takes about 700 bytes, so a lone caller's share holds 5,000 orders a second for a minute.
-#: To forget that many keys at once would pause every node.
+#: An order with a request id takes about 700 bytes, so a lone caller's share of the key cache holds a minute of 5,000
+#: orders a second.  Evicting that many keys at once would pause every node, hence ``aged_keys_at_once``.
 _WITH_KEY_SHARES: Final = msgspec.structs.replace(
     LIMITS[SESSION_RULES], first_answers_bytes=256 * 1024 * 1024, aged_keys_at_once=4096
 )
@@ -61,11 +64,11 @@ def limits_at(library_level: int) -> SessionLimits:
 
 
 class Session:
-    """One client's session.  ``answers`` maps sequence numbers to whole answers, in rising order.
+    """One client's session.  ``answers`` caches the unacknowledged answers by sequence number, in ascending order.
 
-    ``number`` is the index of the entry that opened it, ``last`` the sequence of its last executed command.  Expiry
-    uses ``last_active``, the log's time at its last entry, at library level 0, and ``last_entry``, the index of that
-    entry, from level 1 on.
+    ``number`` is the index of the entry that opened the session, and ``last`` is the sequence number of its last
+    executed command.  At library level 0, expiry uses ``last_active``, the log's time at the session's last entry.
+    From level 1 on it uses ``last_entry``, the index of that entry.
     """
 
     __slots__ = (
@@ -99,13 +102,13 @@ class Session:
         return freed
 
     def held_beyond(self, acknowledged: int) -> tuple[int, int]:
-        """(answers, bytes) that it would hold if everything up to ``acknowledged`` were acknowledged."""
+        """The number and total bytes of the answers that would remain after acknowledging ``acknowledged``."""
         kept = [size_of(answer) for sequence, answer in self.answers.items() if sequence > acknowledged]
         return len(kept), sum(kept)
 
 
 class SessionTable:
-    """All open sessions.  ``now`` is the greatest stamp seen in the log, in nanoseconds."""
+    """All open sessions.  ``now`` is the latest timestamp seen in the log, in nanoseconds."""
 
     def __init__(self, limits: SessionLimits) -> None:
         self.limits = limits
@@ -196,9 +199,9 @@ class SessionTable:
         if sequence <= session.last:
             return session.answers[sequence]
         if sequence != session.last + 1:
-            # A command before it was lost.  Executing this one would change the order in which the client sent them.
+            # An earlier command was lost.  Executing this one would break the order in which the client sent them.
             return SessionStatus.SEQUENCE_GAP
-        # A session without answers may always execute a command, or the others could lock it out.
+        # A session with no cached answers may always execute a command, so that other sessions cannot starve it.
         return SessionStatus.SESSION_FULL if session.answers and self.is_full(session) else SESSION_OK
 
     def keep(self, session: Session, answer: Answer) -> Answer:
