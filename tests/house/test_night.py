@@ -6,8 +6,8 @@ from itertools import count
 
 import pytest
 from tests import night
+from tests.night import PARTS, ROOT
 
-from night import PARTS, ROOT
 from searches import VARIABLE, Search
 
 
