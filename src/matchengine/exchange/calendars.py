@@ -70,7 +70,7 @@ class _Books(Protocol):
     def may_trade_at_opening(self, instrument: int) -> bool: ...
 
 
-class Market(NamedTuple):
+class CalendarContext(NamedTuple):
     """What calendars act on.  ``phase_of`` raises KeyError for an unknown instrument."""
 
     level: int
@@ -157,7 +157,7 @@ class Calendars:
 
     # --- time ------------------------------------------------------------------------------
 
-    def pass_time(self, market: Market) -> _Settings:
+    def pass_time(self, market: CalendarContext) -> _Settings:
         """What the instants up to now bring about.  Of several, only one end of a day and the last phase count."""
         wanted = {name: self._advance(name, market) for name in sorted(self.timetables)}
         self._note_due()
@@ -166,7 +166,7 @@ class Calendars:
         for name, events in wanted.items():
             yield from _settings(self.instruments(name) if events else (), events, market)
 
-    def _advance(self, name: str, market: Market) -> list[int]:
+    def _advance(self, name: str, market: CalendarContext) -> list[int]:
         """Drop the instants of a calendar that have passed; returns the events that settings have to bring about."""
         old = self.timetables[name]
         passed, new = old.split(market.time)
@@ -194,7 +194,7 @@ class Calendars:
 
     # --- changes ---------------------------------------------------------------------------
 
-    def execute(self, batch: bytes, count: int, market: Market) -> Reason | Iterable[RuleChange | None]:
+    def execute(self, batch: bytes, count: int, market: CalendarContext) -> Reason | Iterable[RuleChange | None]:
         """The settings that a batch brings about, or the reason of a refusal, which changes nothing."""
         reader = ChunkReader((batch[BATCH_HEADER_BYTES:],), "batch")
         try:
@@ -215,7 +215,7 @@ class Calendars:
         return ()
 
     def _set(
-        self, action: CalendarAction, name: str, since: int, timetable: Timetable, market: Market
+        self, action: CalendarAction, name: str, since: int, timetable: Timetable, market: CalendarContext
     ) -> Reason | Iterable[RuleChange | None]:
         old = self.timetables.get(name)
         is_same = old is not None and old.definition == timetable.definition
@@ -236,7 +236,7 @@ class Calendars:
             return _settings(self.instruments(name), [new.phase], market)
         return _adopt(self.instruments(name), new.phase, market)
 
-    def _assign(self, name: str, numbers: list[int], market: Market) -> Reason | _Settings:
+    def _assign(self, name: str, numbers: list[int], market: CalendarContext) -> Reason | _Settings:
         if name and name not in self.timetables:
             return Reason.INVALID_RULE
         try:
@@ -248,7 +248,7 @@ class Calendars:
             return Reason.NOT_FOR_CONTRACTS
         return self._follow(name, numbers, market)
 
-    def _follow(self, name: str, numbers: list[int], market: Market) -> _Settings:
+    def _follow(self, name: str, numbers: list[int], market: CalendarContext) -> _Settings:
         for number in numbers:
             if (before := self._followed.get(number, "")) == name:
                 continue
@@ -293,7 +293,7 @@ class Calendars:
         self._note_due()
 
 
-def _adopt(instruments: Iterable[int], phase: int, market: Market) -> _Settings:
+def _adopt(instruments: Iterable[int], phase: int, market: CalendarContext) -> _Settings:
     """Those that bring instruments into the phase of now, after their calendar has changed."""
     if not market.is_strict:
         yield from _settings(instruments, [phase], market, is_passing=False)
@@ -312,7 +312,7 @@ def _adopt(instruments: Iterable[int], phase: int, market: Market) -> _Settings:
 
 
 def _settings(
-    instruments: Iterable[int], events: Sequence[int], market: Market, *, is_passing: bool = True
+    instruments: Iterable[int], events: Sequence[int], market: CalendarContext, *, is_passing: bool = True
 ) -> _Settings:
     """Those that bring events about.  The day of a halted instrument ends as well, when its end ``is_passing``."""
     for number in instruments:

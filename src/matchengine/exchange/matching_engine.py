@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from matchengine.exchange import layout, levels
 from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
-from matchengine.exchange.calendars import NEVER, Calendars, Market, RuleChange
+from matchengine.exchange.calendars import NEVER, CalendarContext, Calendars, RuleChange
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -305,9 +305,9 @@ class MatchingEngine(EngineQueries):
             self._house.turn_back(stamp, by)
             yield from self._books.turn_back(stamp, by)
 
-    def _market(self) -> Market:
+    def _market(self) -> CalendarContext:
         phase_of = partial(self.rule, rule=Rule.PHASE)
-        return Market(self._level, self._time, self._books, phase_of, self.futures.markets)
+        return CalendarContext(self._level, self._time, self._books, phase_of, self.futures.markets)
 
     def _orders_in(self, batch: bytes, kind: int, count: int) -> bytes | None:
         """The header and the command records of a batch, or None if it has none or is malformed."""

@@ -25,7 +25,7 @@ from matchengine.bot_testing.drill.record import (
     reaches,
     time_of,
 )
-from matchengine.bot_testing.embedded.faults.products import NOTHING_TO_REDUCE, Market, Route
+from matchengine.bot_testing.embedded.faults.products import NOTHING_TO_REDUCE, ProductMarket, Route
 from matchengine.bot_testing.embedded.faults.traffic import (
     USER_DATA,
     AccountNews,
@@ -232,13 +232,13 @@ class Evidence:
         later = (each for each in islice(self._responses, start, None) if each[0].arrived_s >= since_s)
         return next((news.sent_s for request, news in later if shows_it(request, news)), inf)
 
-    def _holdings_s(self, market: Market, since_s: float) -> float:
+    def _holdings_s(self, market: ProductMarket, since_s: float) -> float:
         """Events with balances or positions come with every later order, and tell nothing about this one."""
         return self._first_s(lambda request, _: _shows_holdings(request, market), since_s)
 
     # --- lists of past orders and trades ---------------------------------------------------
 
-    def _history_s(self, routes: Collection[Route], market: Market, from_s: float, until_s: float) -> float:
+    def _history_s(self, routes: Collection[Route], market: ProductMarket, from_s: float, until_s: float) -> float:
         """When the lists that the bot has read cover a period without a gap."""
         covered_s = from_s
         for request, news in self._responses:
@@ -250,7 +250,7 @@ class Evidence:
                         return news.sent_s
         return inf
 
-    def _period(self, request: BotRequest, news: AccountNews, market: Market) -> tuple[float, float]:
+    def _period(self, request: BotRequest, news: AccountNews, market: ProductMarket) -> tuple[float, float]:
         """The first and the last moment for which a list is complete."""
         terms = request.terms
         if request.route == _TRADES and "orderId" in terms:
@@ -302,7 +302,7 @@ def _past_orders(lost: BotRequest) -> Route:
     return Route(Action.PAST_ORDERS, Subject.CONDITIONAL if lost.is_conditional else Subject.ORDER)
 
 
-def _shows_holdings(request: BotRequest, market: Market) -> bool:
+def _shows_holdings(request: BotRequest, market: ProductMarket) -> bool:
     """The refusal of a reduce-only order shows that the position is gone."""
     tells_them = request.route.action is Action.HOLDINGS or request.error == NOTHING_TO_REDUCE
     return tells_them and request.market.covers(market)

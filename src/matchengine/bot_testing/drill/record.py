@@ -13,7 +13,7 @@ import msgspec
 
 from matchengine.bot_testing.drill.report import FaultOutcome
 from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind
-from matchengine.bot_testing.embedded.faults.products import FUTURES, SPOT, Market
+from matchengine.bot_testing.embedded.faults.products import FUTURES, SPOT, ProductMarket
 from matchengine.bot_testing.embedded.faults.traffic import BotRequest, BotTraffic
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.api_errors import TIMEOUT
@@ -182,11 +182,11 @@ def futures_part(report: ReportRow) -> pb.FuturesReport:
     return report.futures or _NO_FUTURES
 
 
-def market_of(report: ReportRow) -> Market:
+def market_of(report: ReportRow) -> ProductMarket:
     """The product and the symbol of a report, as a bot's requests spell them."""
     if report.futures is None:
-        return Market(SPOT, report.symbol)
-    return Market(FUTURES, futures_name(report.symbol))
+        return ProductMarket(SPOT, report.symbol)
+    return ProductMarket(FUTURES, futures_name(report.symbol))
 
 
 def position_side_of(report: ReportRow) -> str:

@@ -90,10 +90,10 @@ def repetitions(record: DrillRecord, placements: Sequence[Placement], evidence: 
         if each.request.arrived_s < record.ending.stopped_s:
             by_position[each.request.market, each.request.position_side].append(each)
     for in_one_market in by_position.values():
-        yield from _Market(record, in_one_market, evidence).findings()
+        yield from _MarketPlacements(record, in_one_market, evidence).findings()
 
 
-class _Market:
+class _MarketPlacements:
     """The bot's ``placements`` in one instrument, and in hedge mode for one of its two positions."""
 
     def __init__(self, record: DrillRecord, placements: Sequence[Placement], evidence: Evidence) -> None:

@@ -25,7 +25,7 @@ from matchengine.exchange.codec import (
 from matchengine.exchange.full_reports import split_full_reports, unpack_full_report, with_futures
 from matchengine.exchange.futures import solvency
 from matchengine.exchange.futures.reports import Reports, position_part
-from matchengine.exchange.futures.state import Market, State
+from matchengine.exchange.futures.state import ContractMarket, State
 from matchengine.exchange.futures.wallets import BookOrder, Position
 from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.types import CommandType, ExecType, FuturesEvent, Reason
@@ -123,7 +123,7 @@ class Clearing:
         self._pay_fees()
         yield from self._cover_debts()
 
-    def _book(self, market: Market, report: ReportRecord, record: bytes, entered: BookOrder | None) -> bytes:
+    def _book(self, market: ContractMarket, report: ReportRecord, record: bytes, entered: BookOrder | None) -> bytes:
         """Book a report about an order in a contract; returns its record with the futures part."""
         state = self._state
         order = state.orders.get(report.order_id)
@@ -148,7 +148,7 @@ class Clearing:
         part = position_part(position, flags=order.flags, linked_order_id=order.linked_order_id, amount=profit, fee=fee)
         return with_futures(record, part)
 
-    def _book_fill(self, market: Market, order: BookOrder, fill: ReportRecord) -> tuple[int, int]:
+    def _book_fill(self, market: ContractMarket, order: BookOrder, fill: ReportRecord) -> tuple[int, int]:
         contract = market.contract
         terms = contract.terms
         # The taker's report comes first.

@@ -21,7 +21,7 @@ from matchengine.exchange.futures.liquidation import Liquidations
 from matchengine.exchange.futures.orders import Orders
 from matchengine.exchange.futures.reports import Reports
 from matchengine.exchange.futures.settings import Settings
-from matchengine.exchange.futures.state import Market, State
+from matchengine.exchange.futures.state import ContractMarket, State
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.types import (
     AMENDMENTS,
@@ -231,7 +231,7 @@ class CommandFlow:
         state.changed.add(account)
         return Reason.NONE
 
-    def _set_mark(self, market: Market, mark: int, replaced_mark: int) -> Generator[None, None, Reason]:
+    def _set_mark(self, market: ContractMarket, mark: int, replaced_mark: int) -> Generator[None, None, Reason]:
         if not 0 <= mark <= market.contract.highest_mark:
             return Reason.PRICE_OUT_OF_LIMITS
         has_other_pin = replaced_mark and market.contract.pinned_mark not in (0, replaced_mark)
@@ -247,13 +247,13 @@ class CommandFlow:
         yield from self._follow_mark(market)
         return Reason.NONE
 
-    def _follow_mark(self, market: Market) -> Iterator[None]:
+    def _follow_mark(self, market: ContractMarket) -> Iterator[None]:
         # An order that triggered during a halt would be rejected, and leave its position without a stop.
         if self._books.rule(market.contract.number, Rule.PHASE) == Phase.CONTINUOUS:
             yield from self._state.follow_mark(market)
 
 
-def _set_funding_rate(market: Market, rate: int) -> Reason:
+def _set_funding_rate(market: ContractMarket, rate: int) -> Reason:
     if abs(rate) > MAX_FUNDING_RATE:
         return Reason.INVALID_RULE
     market.contract.funding_rate = rate

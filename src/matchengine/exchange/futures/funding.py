@@ -7,11 +7,11 @@ from operator import attrgetter
 
 from matchengine.exchange.futures.contracts import KEPT_FUNDINGS, WHOLE_FUNDING_RATE, PastFunding, cut
 from matchengine.exchange.futures.reports import Reports
-from matchengine.exchange.futures.state import Market, State
+from matchengine.exchange.futures.state import ContractMarket, State
 from matchengine.exchange.types import FuturesEvent
 
 
-def pay_funding(state: State, reports: Reports, market: Market) -> Iterator[None]:
+def pay_funding(state: State, reports: Reports, market: ContractMarket) -> Iterator[None]:
     """Let each position of a contract pay or receive, and plan the next time; it can pause wherever it yields."""
     contract = market.contract
     due = contract.last_funding_time(state.time)

@@ -28,7 +28,7 @@ from matchengine.exchange.futures.clearing import WORK_PER_YIELD
 from matchengine.exchange.futures.command_flow import CommandFlow
 from matchengine.exchange.futures.contracts import Contract
 from matchengine.exchange.futures.reports import Reports
-from matchengine.exchange.futures.state import Market, State
+from matchengine.exchange.futures.state import ContractMarket, State
 from matchengine.exchange.futures.wallets import BUY, ConditionalOrder
 from matchengine.exchange.grants import AccountRange, is_within
 from matchengine.exchange.queries import OpenOrder
@@ -84,7 +84,7 @@ class ClearingHouse:
     def list_contract(self, wanted: Contract, time: int) -> None:
         """Add a contract, or give the listed one its terms.  A batch has to follow, which examines its positions."""
         state = self.state
-        market = state.markets.setdefault(wanted.number, Market(wanted))
+        market = state.markets.setdefault(wanted.number, ContractMarket(wanted))
         market.contract.set_terms(wanted.terms)
         market.contract.plan_funding(time)
         state.keep_wallet(state.wallet(wanted.terms.fund_account)).is_exempt = True

@@ -44,7 +44,7 @@ from matchengine.exchange.futures.contracts import (
 )
 from matchengine.exchange.futures.liquidation import set_alarms
 from matchengine.exchange.futures.orders import add_conditional
-from matchengine.exchange.futures.state import Market, State
+from matchengine.exchange.futures.state import ContractMarket, State
 from matchengine.exchange.futures.wallets import SIGN, BookOrder, ConditionalOrder, Position, TrailGroup, Wallet
 from matchengine.exchange.instruments import InstrumentTable
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, CommandType, FuturesFlag, PositionSide
@@ -230,7 +230,7 @@ class Loader:
             time = self._number("time")
             rate = self._number("funding rate", -MAX_FUNDING_RATE, MAX_FUNDING_RATE)
             contract.fundings.append(PastFunding(time, rate, self._number("mark")))
-        markets[contract.number] = Market(contract)
+        markets[contract.number] = ContractMarket(contract)
 
     def _wallet(self) -> None:
         previous = next(reversed(self._state.wallets), -1)

@@ -25,7 +25,7 @@ from matchengine.exchange.types import WHOLE_RATE, FuturesFlag
 _ENDS_WITH_POSITION: Final = int(FuturesFlag.ENDS_WITH_POSITION)
 
 
-class Market:
+class ContractMarket:
     """A contract with the open positions and the alarms in it."""
 
     def __init__(self, contract: Contract) -> None:
@@ -61,7 +61,7 @@ class State:
         #: Of the batch under way, or of the last one.
         self.time = 0
         #: By the numbers of their instruments.
-        self.markets: dict[int, Market] = {}
+        self.markets: dict[int, ContractMarket] = {}
         self.wallets: dict[int, Wallet] = {}
         #: What accounts have transferred in and not out.
         self.transferred = 0
@@ -128,7 +128,7 @@ class State:
 
     # --- prices; each method can pause where it yields ---------------------------------------
 
-    def set_last_price(self, market: Market, ticks: int) -> Iterator[None]:
+    def set_last_price(self, market: ContractMarket, ticks: int) -> Iterator[None]:
         """Take the price of a trade."""
         contract = market.contract
         contract.last_price = ticks
@@ -137,7 +137,7 @@ class State:
             self.moved.add(contract.number)
             yield from self.follow_mark(market)
 
-    def follow_mark(self, market: Market) -> Iterator[None]:
+    def follow_mark(self, market: ContractMarket) -> Iterator[None]:
         """Show the present mark to the orders that follow it."""
         if mark := market.contract.mark:
             self.triggered += yield from market.mark_triggers.follow(mark)

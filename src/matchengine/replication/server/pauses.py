@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 
-class Turns:
+class EventLoopTurns:
     """For work of some milliseconds that many may ask for at once: the event loop does one piece of it in each turn."""
 
     def __init__(self) -> None:

@@ -46,7 +46,7 @@ from matchengine.venue.typed_records import reason_name
 if TYPE_CHECKING:
     import grpc
 
-    from matchengine.exchange.futures.state import Market
+    from matchengine.exchange.futures.state import ContractMarket
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Asset
     from matchengine.replication.host.raft_node import RaftNode
@@ -174,7 +174,7 @@ class FuturesService(FuturesServicer):
         return page
 
 
-def find_market(engine: MatchingEngine, symbol: str) -> Market:
+def find_market(engine: MatchingEngine, symbol: str) -> ContractMarket:
     """The market of the contract with this symbol; NotFoundError if there is none."""
     market = engine.futures.markets.get(find_instrument(engine, symbol).number)
     if market is None:

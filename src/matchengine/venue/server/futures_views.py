@@ -20,7 +20,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import wire_order
 
 if TYPE_CHECKING:
-    from matchengine.exchange.futures.state import Market
+    from matchengine.exchange.futures.state import ContractMarket
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.v1.exchange_pb2 import PositionSide
 
@@ -32,7 +32,7 @@ def _amount(contract: Contract, units: int) -> str:
     return format_rare_units(units, contract.asset.decimals)
 
 
-def wire_contract(engine: MatchingEngine, market: Market, *, with_fundings: bool) -> pb.Contract:
+def wire_contract(engine: MatchingEngine, market: ContractMarket, *, with_fundings: bool) -> pb.Contract:
     """The terms and the prices of a contract."""
     contract = market.contract
     instrument = contract.instrument
@@ -146,7 +146,7 @@ def _wire_position(position: Position) -> pb.FuturesPosition:
     )
 
 
-def page_of_positions(engine: MatchingEngine, market: Market, first_account: int) -> pb.PositionsResponse:
+def page_of_positions(engine: MatchingEngine, market: ContractMarket, first_account: int) -> pb.PositionsResponse:
     """The positions and conditional orders of whole accounts.  It looks at all of them, and so belongs on a thread."""
     futures = engine.futures
     contract = market.contract

@@ -26,7 +26,7 @@ from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
-from matchengine.replication.server.pauses import Turns
+from matchengine.replication.server.pauses import EventLoopTurns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
 from matchengine.venue.feeds import unnumbered
@@ -78,7 +78,7 @@ class MarketDataService(MarketDataServicer):
         self._is_recorded = recorded_exchange_of(node) is not None
         self._statuses = InstrumentStatuses(node)
         #: For long answers, which take up to 20 ms to write.
-        self._turns = Turns()
+        self._turns = EventLoopTurns()
         #: For orders that have ended.  Their traders wait for the answer.
         self._share = WorkShare(TRADERS_SHARE)
         self._overviews = AccountOverviews(node, self._share)

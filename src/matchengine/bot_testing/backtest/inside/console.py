@@ -9,13 +9,13 @@ from typing import NoReturn
 
 from .link import Link
 from .places import places_of
-from .turns import Turns, never
+from .turns import ThreadTurns, never
 
 
 class SilentConsole(io.FileIO):
     """A side thread waits for commands that are optional.  The main thread asks a question that needs an answer."""
 
-    def __init__(self, link: Link, turns: Turns) -> None:
+    def __init__(self, link: Link, turns: ThreadTurns) -> None:
         super().__init__(os.devnull)
         self._link = link
         self._turns = turns

@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import Any, Final
 
 from .traffic import POLL_IN, Inbox, Traffic, really_readable
-from .turns import Turns
+from .turns import ThreadTurns
 from .wrapping import Original, wrap
 
 #: Waits this many real seconds, or None for no limit, and returns the events of each descriptor that has some.
@@ -29,7 +29,7 @@ _LIST_EVENTS: Final = (1, 2, 4)
 class DescriptorWaits:
     """A wait for the venue or for another thread passes the turn on.  A wait for another program keeps it."""
 
-    def __init__(self, traffic: Traffic, turns: Turns) -> None:
+    def __init__(self, traffic: Traffic, turns: ThreadTurns) -> None:
         self._traffic = traffic
         self._turns = turns
 

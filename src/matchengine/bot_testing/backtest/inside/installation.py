@@ -29,7 +29,7 @@ from .polling import Polling
 from .private_names import wrap_process_starts
 from .threads import Threads
 from .traffic import Traffic
-from .turns import Turns, never
+from .turns import ThreadTurns, never
 from .waits import install_waits
 from .watchdog import Watchdog
 from .wrapping import Original, replace_everywhere, wrap
@@ -42,7 +42,7 @@ def install() -> None:
     clock = MarketClock(settings, link)
     polling = Polling(clock)
     traffic = Traffic(settings, clock, link, polling)
-    turns = Turns(clock, link, traffic)
+    turns = ThreadTurns(clock, link, traffic)
 
     def on_read() -> None:
         # A worker that reads the clock for each row of its work must not move the market.
@@ -131,7 +131,7 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
     after_import("numpy", set_numpy_clock)
 
 
-def _follow_processes(clock: MarketClock, link: Link, turns: Turns) -> None:
+def _follow_processes(clock: MarketClock, link: Link, turns: ThreadTurns) -> None:
     def start(original: Original, /, *arguments: Any, **options: Any) -> Any:
         started = original(*arguments, **options)
         link.note_child()
@@ -153,7 +153,7 @@ def _follow_processes(clock: MarketClock, link: Link, turns: Turns) -> None:
         os.register_at_fork(before=tell_time, after_in_parent=link.note_child, after_in_child=begin_as_child)
 
 
-def _prepare_ending(clock: MarketClock, turns: Turns) -> None:
+def _prepare_ending(clock: MarketClock, turns: ThreadTurns) -> None:
     """At the end of the backtest, the bot gets Ctrl-C, which is no error."""
 
     def interrupt() -> None:

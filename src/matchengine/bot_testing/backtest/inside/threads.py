@@ -11,14 +11,14 @@ from .clock import MarketClock
 from .link import Death, Link
 from .places import trace_of
 from .private_names import before_joining_threads, wrap_thread_starts
-from .turns import Turns
+from .turns import ThreadTurns
 from .wrapping import Original, wrap
 
 
 class Threads:
     """Lets each new thread take turns, and tells the backtest of each thread that an exception ends."""
 
-    def __init__(self, clock: MarketClock, link: Link, turns: Turns) -> None:
+    def __init__(self, clock: MarketClock, link: Link, turns: ThreadTurns) -> None:
         self._clock = clock
         self._link = link
         self._turns = turns

@@ -67,7 +67,7 @@ class BotThread:
             self.gate.release()
 
 
-class Turns:
+class ThreadTurns:
     """The thread that creates it has the first turn."""
 
     def __init__(self, clock: MarketClock, link: Link, traffic: Traffic) -> None:

@@ -12,11 +12,11 @@ from time import sleep as real_sleep
 from typing import Any, ClassVar
 
 from .private_names import calling_module, replace_locks
-from .turns import Turns, never
+from .turns import ThreadTurns, never
 from .wrapping import replace_everywhere, wrap
 
 
-def install_waits(turns: Turns, on_poll: Callable[[], None]) -> None:
+def install_waits(turns: ThreadTurns, on_poll: Callable[[], None]) -> None:
     """Follow these waits from now on.  ``on_poll`` is called for a sleep that takes no time."""
 
     def sleep(seconds: float) -> None:
@@ -44,7 +44,7 @@ def install_waits(turns: Turns, on_poll: Callable[[], None]) -> None:
 class Lock:
     """Takes the place of ``threading.Lock``.  Threads get it in the order in which they have asked."""
 
-    turns: ClassVar[Turns]
+    turns: ClassVar[ThreadTurns]
 
     def __init__(self) -> None:
         self._at_fork_reinit()
@@ -92,7 +92,7 @@ class Lock:
 class SimpleQueue(queue.SimpleQueue):  # type: ignore[type-arg]
     """The original waits in C."""
 
-    turns: ClassVar[Turns]
+    turns: ClassVar[ThreadTurns]
 
     def get(self, block: bool = True, timeout: float | None = None) -> Any:
         """See ``queue.SimpleQueue``."""

@@ -14,7 +14,7 @@ from .clock import MarketClock
 from .link import Link
 from .places import places_of, stack_of
 from .traffic import Traffic
-from .turns import Turns
+from .turns import ThreadTurns
 
 _POLL_S: Final = 0.25
 #: After so long, the user learns where the bot is.
@@ -28,7 +28,7 @@ _STDERR: Final = 2
 class Watchdog:
     """Imports and the venue's advances do not count as a standstill."""
 
-    def __init__(self, clock: MarketClock, link: Link, traffic: Traffic, turns: Turns, timeout_s: int) -> None:
+    def __init__(self, clock: MarketClock, link: Link, traffic: Traffic, turns: ThreadTurns, timeout_s: int) -> None:
         self._clock = clock
         self._link = link
         self._traffic = traffic

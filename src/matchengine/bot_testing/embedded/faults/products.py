@@ -130,12 +130,12 @@ def product_of(operation: str) -> Product:
     return product_at(operation.partition(" ")[2]) or SPOT
 
 
-class Market(NamedTuple):
+class ProductMarket(NamedTuple):
     """A symbol as requests have it.  Both products may have the same one.  An empty symbol stands for all."""
 
     product: Product
     symbol: str
 
-    def covers(self, other: Market) -> bool:
+    def covers(self, other: ProductMarket) -> bool:
         """Whether a request for this market is also about the other one."""
         return self.product is other.product and self.symbol in ("", other.symbol)

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from matchengine.bot_testing.embedded.faults.products import SPOT, Market, Product, Route, product_of
+from matchengine.bot_testing.embedded.faults.products import SPOT, Product, ProductMarket, Route, product_of
 from matchengine.gateways.web.server.actions import Action, Subject
 
 #: A request that arrives so soon after something has happened may have been under way by then.
@@ -72,9 +72,9 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
         return self.product.route(self.operation)
 
     @property
-    def market(self) -> Market:
+    def market(self) -> ProductMarket:
         """The one that it names, or all of its product."""
-        return Market(self.product, self.terms.get("symbol", ""))
+        return ProductMarket(self.product, self.terms.get("symbol", ""))
 
     @property
     def side(self) -> str:

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import GapError, RefusedError
-from matchengine.gateways.web.market.markets import Market, is_spot, market_of
+from matchengine.gateways.web.market.markets import ListedMarket, is_spot, market_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
 
@@ -55,9 +55,9 @@ class DelistedMarkets:
     def __init__(self, instruments: Sequence[pb.Instrument], quote: str) -> None:
         self._count = len(instruments)
         self._listed = {each.instrument for each in instruments if not each.delisted}
-        self.by_number: dict[int, Market] = {}
+        self.by_number: dict[int, ListedMarket] = {}
         #: The last market between two assets that has traded.
-        self.by_pair: dict[frozenset[str], Market] = {}
+        self.by_pair: dict[frozenset[str], ListedMarket] = {}
         #: The number of the first market that was priced in each asset.
         self.first_by_quote: dict[str, int] = {}
         #: The number of the last instrument with each symbol, which may still be listed.
@@ -75,6 +75,6 @@ class DelistedMarkets:
         return self._listed == {each.instrument for each in listed} and max(traded, default=0) <= self._count
 
 
-def number_of(market: Market) -> int:
+def number_of(market: ListedMarket) -> int:
     """The number of a market's instrument.  A symbol can be listed again, but a number is never reused."""
     return market.status.instrument.instrument

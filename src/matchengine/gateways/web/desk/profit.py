@@ -23,7 +23,7 @@ from matchengine.errors import ForbiddenError, GapError, MatchEngineError, Refus
 from matchengine.gateways.web.desk.futures_profit import FuturesProfits
 from matchengine.gateways.web.desk.marks import DelistedMarkets, Mark, mark_of, number_of
 from matchengine.gateways.web.desk.names import name_of, read_names
-from matchengine.gateways.web.market.markets import Market, decimals, is_spot, market_of
+from matchengine.gateways.web.market.markets import ListedMarket, decimals, is_spot, market_of
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, plain, total
 from matchengine.util.printable import spreadsheet_csv, spreadsheet_text
@@ -233,7 +233,7 @@ class Contest:
             marks[number_of(market)] = await mark_of(reader, market.status, is_relisted=market.symbol in relisted)
         return _Marking(self.profits, self._futures_profits, asset, markets, contracts, marks)
 
-    def _choose_asset(self, listed: Sequence[Market], contracts: _Contracts | None) -> str:
+    def _choose_asset(self, listed: Sequence[ListedMarket], contracts: _Contracts | None) -> str:
         numbered = [(number_of(market), market.quote) for market in listed]
         numbered += [(number, quote) for quote, number in self._delisted.first_by_quote.items()]
         quotes = [quote for _, quote in sorted(numbered)]
@@ -257,7 +257,7 @@ class _Marking:
         profits: Profits,
         futures_profits: FuturesProfits,
         asset: str,
-        markets: Sequence[Market],
+        markets: Sequence[ListedMarket],
         contracts: _Contracts | None,
         marks: Mapping[int, Mark],
     ) -> None:
@@ -344,16 +344,16 @@ class _Marking:
         return f"{total(ZERO, *counted):z.{self._decimals}f}"
 
 
-def _converters(asset: str, markets: Sequence[Market]) -> dict[str, Market]:
+def _converters(asset: str, markets: Sequence[ListedMarket]) -> dict[str, ListedMarket]:
     """For each other asset, the first market between it and ``asset`` that has traded."""
-    found: dict[str, Market] = {}
+    found: dict[str, ListedMarket] = {}
     for market in markets:
         if market.status.last_price and asset in (market.base, market.quote):
             found.setdefault(market.base if market.quote == asset else market.quote, market)
     return found
 
 
-def _decimals(market: Market) -> int:
+def _decimals(market: ListedMarket) -> int:
     """Enough for any profit in it but for fees in the base asset."""
     listed = market.status.instrument
     return max(market.quote_decimals, decimals(listed.tick_size) + decimals(listed.lot_size))

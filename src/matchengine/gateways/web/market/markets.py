@@ -20,7 +20,7 @@ _STATUSES: Final = {pb.PHASE_CONTINUOUS: "TRADING", pb.PHASE_CLOSED: "END_OF_DAY
 STATUS_NAMES: Final = {name: name for name in ("BREAK", *_STATUSES.values())}
 
 
-class Market(msgspec.Struct, frozen=True):
+class ListedMarket(msgspec.Struct, frozen=True):
     """An instrument with its present ``status``, and its two assets."""
 
     symbol: str
@@ -31,14 +31,16 @@ class Market(msgspec.Struct, frozen=True):
     quote_decimals: int
 
 
-def market_of(status: pb.InstrumentStatusResponse, quote: str) -> Market:
+def market_of(status: pb.InstrumentStatusResponse, quote: str) -> ListedMarket:
     """The market of an instrument.  One without assets is priced in ``quote``, unless its symbol names another."""
     listed = status.instrument
     symbol = status.instrument.symbol
     assets = status.instrument.assets
     if listed.HasField("assets"):
-        return Market(symbol, status, assets.base, assets.quote, assets.base_decimals, assets.quote_decimals)
-    return Market(symbol, status, *assets_of(symbol, quote), decimals(listed.lot_size), decimals(listed.tick_size))
+        return ListedMarket(symbol, status, assets.base, assets.quote, assets.base_decimals, assets.quote_decimals)
+    return ListedMarket(
+        symbol, status, *assets_of(symbol, quote), decimals(listed.lot_size), decimals(listed.tick_size)
+    )
 
 
 def assets_of(symbol: str, quote: str) -> tuple[str, str]:

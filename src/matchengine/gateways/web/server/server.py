@@ -25,7 +25,7 @@ from matchengine.gateways.web.server.limits import DEFAULT_LIMITS, RequestLimite
 from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.page_limits import PageRequests, is_page
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.gateways.web.server.turns import Turns
+from matchengine.gateways.web.server.turns import RequestTurns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
@@ -105,7 +105,7 @@ class Server:
         self.limiter = RequestLimiter(settings.limits, clock.limits_s)
         self.page_requests = PageRequests(clock.limits_s)
         #: By account, at a strict gateway.
-        self.turns = defaultdict[int, Turns](Turns)
+        self.turns = defaultdict[int, RequestTurns](RequestTurns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self.new_name: Callable[[], bytes] = random_name
         #: Gets the arguments of :meth:`note_withheld`.

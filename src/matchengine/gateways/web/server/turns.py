@@ -13,7 +13,7 @@ import asyncio
 from matchengine.gateways.web.server.order_session import before_sending
 
 
-class Turns:
+class RequestTurns:
     """The turns of one account's requests."""
 
     def __init__(self) -> None:

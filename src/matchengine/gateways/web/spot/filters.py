@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.web.market.market_tickers import AVERAGE_MINUTES
-from matchengine.gateways.web.market.markets import MAX_WITHOUT_RULE, Market
+from matchengine.gateways.web.market.markets import MAX_WITHOUT_RULE, ListedMarket
 from matchengine.gateways.web.server.api_errors import ApiError, filter_failure
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, amount, fixed, short
 from matchengine.gateways.web.server.strict import MAX_ICEBERG_PARTS, MarketFilters, StrictRules
@@ -72,7 +72,7 @@ def follow_the_price(rules: pb.InstrumentRules) -> bool:
     return bool(rules.price_steps or rules.price_digits)
 
 
-def of_account(market: Market, strict: StrictRules | None, account: pb.AccountResponse) -> Row:
+def of_account(market: ListedMarket, strict: StrictRules | None, account: pb.AccountResponse) -> Row:
     """The response to ``myFilters``: the filters of a market, and the account's own limits in it."""
     limits = _limits_in(market, account)
     max_orders = account.limits.max_orders
@@ -93,7 +93,7 @@ def of_account(market: Market, strict: StrictRules | None, account: pb.AccountRe
     return {"exchangeFilters": exchange_filters, "symbolFilters": symbol_filters, "assetFilters": asset_filters}
 
 
-def _limits_in(market: Market, account: pb.AccountResponse) -> pb.AccountLimits:
+def _limits_in(market: ListedMarket, account: pb.AccountResponse) -> pb.AccountLimits:
     for position in account.positions:
         if position.symbol == market.symbol and not position.delisted:
             return position.limits

@@ -6,7 +6,7 @@ import asyncio
 from typing import Any, Final
 
 from matchengine.gateways.web.market.market_methods import chosen_symbols, list_in, require_one_of
-from matchengine.gateways.web.market.markets import Market, futures_name, is_spot, market_of, status_of
+from matchengine.gateways.web.market.markets import ListedMarket, futures_name, is_spot, market_of, status_of
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.spot import commissions, filters
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade_modes
@@ -17,7 +17,7 @@ from matchengine.v1 import exchange_pb2 as pb
 _STAND_IN_DECIMALS: Final = 8
 
 
-def _symbol_row(spot: Spot, market: Market) -> dict[str, Any]:
+def _symbol_row(spot: Spot, market: ListedMarket) -> dict[str, Any]:
     """A market in ``exchangeInfo``."""
     default_mode, modes = self_trade_modes(is_strict=spot.strict is not None)
     if spot.as_binance:
@@ -60,7 +60,7 @@ async def _statuses(spot: Spot, call: Call) -> list[pb.InstrumentStatusResponse]
     return await spot.market_data.statuses(await chosen_symbols(spot, call))
 
 
-async def _quoted_market(spot: Spot, status: pb.InstrumentStatusResponse) -> Market:
+async def _quoted_market(spot: Spot, status: pb.InstrumentStatusResponse) -> ListedMarket:
     """The market of a pair, or the pair that a contract stands in for."""
     instrument = status.instrument
     if is_spot(instrument):
@@ -71,7 +71,7 @@ async def _quoted_market(spot: Spot, status: pb.InstrumentStatusResponse) -> Mar
     name = futures_name(instrument.symbol)
     quote = instrument.contract_asset
     base = name.removesuffix(quote) or name
-    return Market(name, status, base, quote, _STAND_IN_DECIMALS, _STAND_IN_DECIMALS)
+    return ListedMarket(name, status, base, quote, _STAND_IN_DECIMALS, _STAND_IN_DECIMALS)
 
 
 async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from typing import Final
 
 from matchengine.errors import GapError
 from matchengine.gateways.web.market.market_tickers import average_price
-from matchengine.gateways.web.market.markets import Market, decimals
+from matchengine.gateways.web.market.markets import ListedMarket, decimals
 from matchengine.gateways.web.server.api_errors import ApiError, filter_failure, rejection, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import ZERO
@@ -43,7 +43,7 @@ _IN_BASE: Final = ("quantity", "qty")
 _NO_LIMIT: Final = 2**32 - 1
 
 
-def _too_precise(parameters: Parameters, market: Market, detail: str = "") -> ApiError | None:
+def _too_precise(parameters: Parameters, market: ListedMarket, detail: str = "") -> ApiError | None:
     """The error for a number with more decimals than its asset.  With fewer, one off its step fails a filter."""
     price_decimals = max(market.quote_decimals, decimals(market.status.instrument.tick_size))
     for name, text in parameters.items():

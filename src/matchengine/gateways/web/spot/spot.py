@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web.market.market_data import MarketData
-from matchengine.gateways.web.market.markets import Market, market_of
+from matchengine.gateways.web.market.markets import ListedMarket, market_of
 from matchengine.gateways.web.server.binance_ids import LIST_IDS, Numbering
 from matchengine.gateways.web.server.binance_weights import AddressWeights
 from matchengine.gateways.web.server.call import Call
@@ -63,7 +63,7 @@ class Spot:
         """The limits of orders as Binance announces them, with what an ``account`` has used of them."""
         return self.unfilled.rate_limits(account)
 
-    def market_of(self, status: pb.InstrumentStatusResponse) -> Market:
+    def market_of(self, status: pb.InstrumentStatusResponse) -> ListedMarket:
         """The market of an instrument, with the decimals that its clients may use."""
         market = market_of(status, self.server.settings.quote)
         if not self.as_binance:

@@ -9,7 +9,7 @@ import asyncio
 from decimal import Decimal
 from typing import Any, Final
 
-from matchengine.gateways.web.market.markets import Market, market_of
+from matchengine.gateways.web.market.markets import ListedMarket, market_of
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import ZERO, fixed, total
 from matchengine.gateways.web.spot.balances import read_account
@@ -71,7 +71,7 @@ async def fees_in_bnb(spot: Spot, call: Call) -> dict[str, bool]:
     return {"spotBNBBurn": False, "interestBNBBurn": False}
 
 
-async def _wallet(spot: Spot, call: Call) -> tuple[dict[str, dict[str, str]], list[Market]]:
+async def _wallet(spot: Spot, call: Call) -> tuple[dict[str, dict[str, str]], list[ListedMarket]]:
     """The balance of every asset by its name, also of those that only a market names, and all markets."""
     quote = spot.server.settings.quote
     (_, rows), statuses = await asyncio.gather(
@@ -129,7 +129,7 @@ async def funding_assets(spot: Spot, call: Call) -> list[dict[str, str]]:
     return []
 
 
-def _rates_in_btc(markets: list[Market]) -> dict[str, Decimal]:
+def _rates_in_btc(markets: list[ListedMarket]) -> dict[str, Decimal]:
     """The value of each asset at last prices, by its market with BTC or else through one other asset."""
     prices = {(each.base, each.quote): price for each in markets if (price := Decimal(each.status.last_price or 0))}
     prices |= {(quote, base): 1 / price for (base, quote), price in prices.items()}
