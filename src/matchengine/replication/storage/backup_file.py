@@ -1,7 +1,7 @@
-"""The bytes of a backup file: a line of JSON about it, the state machine's snapshot, and a SHA-256 of all this.
+"""The format of a backup file: a JSON header line, the state machine's snapshot, and a SHA-256 of all that.
 
-In format 2, files of the machine's own follow the snapshot, as a tar archive.
-``docs/specifications/files.md`` describes the format.
+In format 2, the machine's own files follow the snapshot as a tar archive.  ``docs/specifications/files.md`` describes
+the format.
 
 Rules of this file.  A backup is written and read in one pass, so it can go through a pipe.  The checksum is written
 last, and only if all went well.  Nothing from a backup may be kept before the checksum has been compared.
@@ -39,10 +39,10 @@ from matchengine.util.decoded_types import prepared
 
 FORMAT: Final = "matchengine backup 1"
 FORMAT_WITH_FILES: Final = "matchengine backup 2"
-#: In the place of a file: standard input or output.
+#: The path that stands for standard input or output.
 STANDARD_STREAM: Final = Path("-")
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
-#: The members of any reasonable cluster, and the classes of its machine, fit in a line of this length.
+#: The header line's limit, with room for the members of any reasonable cluster and the classes of its machine.
 _MAX_LINE_BYTES: Final = 64 * 1024
 MAX_CLASSES_BYTES: Final = 48 * 1024
 _READ_BYTES: Final = 1024 * 1024
@@ -50,7 +50,7 @@ _FILE_NAME: Final = re.compile(r"\w[\w.-]*", re.ASCII)
 
 
 class BackupHeader(msgspec.Struct, frozen=True, kw_only=True):
-    """What the first line says: whose state the file has, and as of which entry of the log.
+    """The first line of a backup: which node's state the file holds, and as of which log entry.
 
     ``state_hash`` (hexadecimal) is empty if the state machine has none, ``time`` is ISO 8601 in UTC, ``level`` the
     cluster's feature level, and ``members`` the ids of its nodes.  Only format 2 has ``state_bytes``.  ``classes``
@@ -85,8 +85,8 @@ def backup_chunks(header: BackupHeader, state: Iterable[bytes]) -> Iterator[byte
 def adding_files(plain: BinaryIO, file: BinaryIO) -> Iterator[Callable[[str, bytes], None]]:
     """Write a backup in format 2 to ``file``, with the state of ``plain``, a seekable backup in format 1.
 
-    The block gets ``add(name, content)``.  A file replaces an earlier one of the same name.  If the block fails, the
-    backup has no checksum.
+    Yields ``add(name, content)``.  A file replaces an earlier file of the same name.  If the ``with`` block fails, the
+    backup gets no checksum.
     """
     digest = hashlib.sha256()
 
@@ -115,14 +115,14 @@ def adding_files(plain: BinaryIO, file: BinaryIO) -> Iterator[Callable[[str, byt
 
 
 def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader:
-    """Have ``fill`` write a backup to a new file, which appears as ``path`` when it is complete and on the disk.
+    """Call ``fill`` to write a backup to a temporary file, which is renamed to ``path`` once complete and durable.
 
     Raises RefusedError if ``path`` exists or cannot be written, and StorageError if what was written is not a backup.
     """
     _require_new(path)
     try:
-        # Only this user may read it: it has the ids of open sessions, with which anyone could trade in them.  The name
-        # is its own, because another backup to the same path may be in progress.
+        # mkstemp makes the file private, which matters because anyone with its session ids could trade in those
+        # sessions.  It also makes the name unique, as another backup to the same path may be in progress.
         descriptor, name = mkstemp(TEMPORARY_SUFFIX, f"{path.name}.", path.parent)
     except OSError as error:
         raise RefusedError(f"{path}: cannot be written: {error.strerror}") from error
@@ -154,7 +154,7 @@ def _require_new(path: Path) -> None:
 class BackupReader:
     """Reads the backup in ``file`` once: ``header``, :meth:`state`, :meth:`unpack_files`, and then :meth:`finish`.
 
-    Raises ValueError, which begins with ``name``, for anything but a whole backup.
+    Raises ValueError, with a message that begins with ``name``, unless the file is a complete backup.
     """
 
     def __init__(self, file: BinaryIO, name: str) -> None:
@@ -168,7 +168,7 @@ class BackupReader:
         self._state_left = self.header.state_bytes
 
     def read(self, size: int) -> bytes:
-        """Up to ``size`` bytes, which must be above 0.  The end is reported only if the checksum is right."""
+        """Read up to ``size`` bytes (at least 1).  At the end, return ``b""`` only if the checksum matches."""
         data = self._tail + self._file.read(size)
         data, self._tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
         self._digest.update(data)
@@ -180,7 +180,7 @@ class BackupReader:
         return data
 
     def state(self) -> Iterator[bytes]:
-        """What has not been read yet of the machine's snapshot."""
+        """The unread remainder of the machine's snapshot."""
         if self._state_left is msgspec.UNSET:
             yield from iter(partial(self.read, _READ_BYTES), b"")
             return
@@ -234,7 +234,7 @@ def open_backup(path: Path) -> Iterator[BackupReader]:
 
 
 def read_header(path: Path) -> BackupHeader:
-    """The first line of a backup file, whose checksum holds; raises ValueError, which names the file, for any other."""
+    """Verify a backup's checksum and return its header; raises ValueError, which names the file, if it is invalid."""
     with open_backup(path) as backup:
         try:
             backup.finish()
@@ -244,7 +244,7 @@ def read_header(path: Path) -> BackupHeader:
 
 
 def read_state(path: Path) -> Iterator[bytes]:
-    """The machine's snapshot in a file for which :func:`read_header` has returned."""
+    """The machine's snapshot in a backup that :func:`read_header` has verified."""
     with open_backup(path) as backup:
         yield from backup.state()
 

@@ -1,8 +1,10 @@
 """The data directory: one owner, one node id, one format version.
 
-The process holds ``lock`` as long as it runs.  ``node.json`` names the owner, and says whether the directory is
-complete. A directory becomes complete when all files have been created, before any of them has state.  From then on a
-missing file has been lost.  It also has the identity of the cluster, which a starting node needs before its state.
+A node must never use another node's files, nor mistake a directory that has lost files for a new one.  So the process
+holds ``lock`` as long as it runs, and ``node.json`` names the owner and says whether the directory is complete.  A
+directory becomes complete once all its files have been created, before any of them holds state.  From then on, a
+missing file means data loss.  ``node.json`` also holds the cluster's identity, which a starting node needs before it
+has restored its state.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ class DataDir:
         self._fs = fs
         self._lock: int | None = lock
         self._owner = owner
-        #: Held while node.json is replaced, which must end before the directory is released.
+        #: Held while node.json is replaced, so that close() cannot unlock the directory during the write.
         self._writing = threading.Lock()
 
     @property
@@ -65,17 +67,17 @@ class DataDir:
 
     @property
     def stable_path(self) -> Path:
-        """File of term and vote."""
+        """The file that holds the current term and vote."""
         return self.path / "stable"
 
     @property
     def log_end_path(self) -> Path:
-        """File of the log's durable end."""
+        """The file that records the log's last durable entry."""
         return self.path / "log-end"
 
     @property
     def is_complete(self) -> bool:
-        """Whether all files have been created; False in a new directory and in one of the first format version."""
+        """Whether all files have been created; False for a new directory, and for format version 1."""
         return self._owner.complete is True
 
     @property
@@ -129,7 +131,7 @@ class DataDir:
 
     @property
     def cluster_id(self) -> str:
-        """The identity of the node's cluster; empty until it was kept."""
+        """The identity of the node's cluster; empty until :meth:`keep_cluster_id` has stored it."""
         return self._owner.cluster_id
 
     def keep_cluster_id(self, cluster_id: str) -> None:
@@ -163,7 +165,7 @@ def is_used(path: Path) -> bool:
 
 
 def is_system_file(name: str) -> bool:
-    """Whether an operating system puts this name into directories by itself, also into those that look empty."""
+    """Whether operating systems create this file on their own, even in directories that look empty."""
     return name.startswith("._") or name.lower() in _SYSTEM_FILES
 
 
@@ -185,7 +187,7 @@ def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
 
 
 def _judge(found: set[str]) -> tuple[str, str]:
-    """What a directory without node.json probably is, and what to do."""
+    """Guess what a directory without node.json is; returns a description and advice for the operator."""
     if {"log", "log-end", "stable"} & found:  # HashiCorp Raft also has snapshots, but none of these
         return "is a node's directory that has lost its node.json", "restore the file from a copy"
     if {"raft.db", "logs.dat", "stable.dat", "snapshots"} & found:

@@ -1,8 +1,8 @@
 """The interface between storage and the operating system, with a reserve of file descriptors.
 
-The log, the stable store, the snapshots and the data directory access the disk only through a :class:`FileSystem`, so a
-simulator can record calls, lose data or inject errors.  Its methods raise ``OSError``; a :class:`Fuse` turns the first
-error into the end of the node.
+The log, the stable store, the snapshots and the data directory access the disk only through a :class:`FileSystem`, so
+that a simulator can record calls, lose data or inject errors.  Its methods raise ``OSError``.  A :class:`Fuse` makes
+the first error fatal for the node.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class FileSystem(Protocol):
         ...
 
     def fsync_dir(self, path: Path) -> None:
-        """Make the names in a directory durable."""
+        """Make the directory's entries durable."""
         ...
 
 
@@ -183,7 +183,7 @@ def _open(path: Path, flags: int) -> int:
 
 
 class Fuse:
-    """Makes the first failure final: after it, every guarded call raises StorageError.
+    """Makes storage fail-stop: after the first failure, every guarded call raises StorageError.
 
     After a failed write or sync the state of the pages is unknown, so a retry could acknowledge data that is not on the
     disk.
@@ -205,7 +205,7 @@ class Fuse:
         return self._blown is not None
 
     def guard(self, doing: str) -> AbstractContextManager[None]:
-        """Run the body as the step ``doing``.  Any error blows the fuse, and an OSError becomes a StorageError."""
+        """Guard a ``with`` block, described by ``doing``.  Any error blows the fuse; OSError becomes StorageError."""
         if self._blown is not None:
             raise StorageError(f"storage is disabled after an earlier failure: {self._blown}") from self._blown
         return _Step(self, doing)
@@ -255,7 +255,8 @@ def write_all(fs: FileSystem, handle: int, data: bytes, offset: int) -> None:
     """Write all of ``data``; raises OSError for a short write, which means that the disk is full or failing."""
     written = fs.pwrite(handle, data, offset)
     if written != len(data):
-        # A full disk takes what fits.  The system gives the reason only for a write of which it takes nothing.
+        # A short write carries no error code.  Write the remainder so that the system raises the real one, such as
+        # ENOSPC.
         fs.pwrite(handle, data[written:], offset + written)
         raise OSError(errno.EIO, f"short write of {written} instead of {len(data)} bytes at offset {offset}")
 
@@ -289,7 +290,7 @@ def replace_file(fs: FileSystem, path: Path, data: bytes) -> None:
 
 
 def publish(fs: FileSystem, temporary: Path, path: Path) -> None:
-    """Give a finished, synced temporary file its name, durably."""
+    """Rename a finished, synced temporary file to ``path``, and make the rename durable."""
     fs.rename(temporary, path)
     fs.fsync_dir(path.parent)
 
@@ -300,7 +301,7 @@ def make_directory(fs: FileSystem, path: Path) -> None:
     A process that was killed between creating a directory and syncing it leaves one that a power loss can remove.
     """
     missing = [*takewhile(lambda level: not fs.exists(level), (path, *path.parents))]
-    # If the parent may not be read, no process of ours has created anything in it.
+    # If we may not read that directory, none of our processes has created anything in it that needs a sync.
     with suppress(PermissionError):
         fs.fsync_dir((missing[-1].parent if missing else path).parent)
     for level in reversed(missing):
@@ -315,10 +316,11 @@ def temporary_path(path: Path) -> Path:
 
 
 def open_directory(fs: FileSystem, path: Path, own_name: re.Pattern[str]) -> None:
-    """Create ``path`` if necessary, remove unfinished files, and make the names in it durable.
+    """Create ``path`` if necessary, remove leftover temporary files, and sync the directory.
 
-    A killed process may have renamed or removed files without syncing the directory.  New data must not depend on names
-    that a power loss could still revert.  ``own_name`` matches the finished files; those of other programs stay.
+    A killed process may have renamed or removed files without syncing the directory.  New data must not depend on
+    changes that a power loss could still revert.  ``own_name`` matches the names of our finished files, so that other
+    programs' temporary files are left alone.
     """
     make_directory(fs, path)
     for name in fs.listdir(path):
@@ -328,17 +330,18 @@ def open_directory(fs: FileSystem, path: Path, own_name: re.Pattern[str]) -> Non
 
 
 # --- spare files ---------------------------------------------------------------------------
-# Connections of clients may take all descriptors that a process can have.  A node that could not open its next file
-# then would stop, so anyone who can connect could stop a cluster.
+# Client connections can use up all of a process's file descriptors.  A node that cannot open its next file stops, so
+# without a reserve, anyone who can connect could stop a cluster.
 
 _COUNT: Final = 16
 
 
 class SpareFiles:
-    """Opens files with descriptors that nothing else gets; for all threads of a process.
+    """A thread-safe reserve of file descriptors, so that storage can open files when the process has run out.
 
-    A spare descriptor is an open ``/dev/null``.  A file that is closed leaves its own as a spare if one is missing,
-    with no moment in between in which a connection could take it.
+    Each spare is an open ``/dev/null``, which is closed when a descriptor is needed.  While the reserve is short,
+    closing a file turns its descriptor into a spare atomically (``dup2``), so that no connection can take it in
+    between.
     """
 
     def __init__(self, count: int = _COUNT) -> None:
@@ -382,5 +385,5 @@ class SpareFiles:
             return True
 
 
-#: Those of this process.
+#: The reserve for this process.
 SPARE_FILES: Final = SpareFiles()

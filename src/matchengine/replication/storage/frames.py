@@ -1,16 +1,18 @@
-"""The bytes of a log segment: a header, then frames, then zeros.
+"""The on-disk format of a log segment: a header, then frames, then zeros.
+
+After a crash, recovery must tell a torn write, which is safe to discard, from corruption of acknowledged entries.
 
 One ``sync`` writes one frame: a header, a table with one row per entry, the entries' bytes, padding to 8 bytes and an
 end mark.  All numbers are little-endian.  Checksums are CRC32C and start with the segment's salt, so no payload can
 look like a frame.
 
 The log syncs each frame before it writes the next one, into space that reads as zero.  A crash can therefore damage
-only the last frame, and only by leaving zeros: at the frame's end or in whole sectors.  Any other damage changed
-durable bytes.
+only the last frame, and only by leaving zeros: at the frame's end or in whole sectors.  Any other damage is corruption
+of durable bytes.
 
-The header's mark has the number of sectors that consist of zeros in the intact frame, to distinguish them from holes.
-Format version 1 did not have this number.  There, a changed byte in a last frame with such a sector looks like a torn
-write.
+A payload may itself contain sectors of zeros.  So the header's mark counts the all-zero sectors of the intact frame, to
+distinguish them from sectors that were never written.  Format version 1 lacks this count, so there, a corrupted last
+frame with such a sector looks like a torn write.
 """
 
 from __future__ import annotations
@@ -34,8 +36,8 @@ _HEADER_CHECKED = 24
 _MARK_BYTES = 4
 _ROW = struct.Struct("<QqIIIB3x")  # term, appended_at in seconds and nanoseconds, data and extensions bytes, type
 _MAGIC = b"\xf5FRM"
-#: The last byte of the mark; the others are the number of blank sectors.  The constant mark of format version 1 cannot
-#: be confused with it, because no segment has that many sectors.
+#: The mark's last byte; its other three bytes count the all-zero sectors.  Format version 1 has a constant mark, which
+#: cannot be mistaken for a count, because no segment has that many sectors.
 _MARK = 0xAF
 _MARK_1 = int.from_bytes(b"HDR\xaf", "little")
 _BLANK = bytes(SECTOR)
@@ -174,7 +176,7 @@ def decode_entries(body: bytes, first: Index, count: int) -> Iterator[Entry]:
 
 def is_blank(data: memoryview, offset: int) -> bool:
     """Whether all bytes from ``offset`` on are zero."""
-    # A memoryview is compared item by item, which is many times slower.
+    # Use startswith: ``==`` compares a memoryview item by item, which is many times slower.
     rest = data[offset:]
     return bytes(len(rest)).startswith(rest)
 
@@ -191,7 +193,7 @@ def diagnose(data: memoryview, offset: int, salt: int) -> Damage:
 
 
 def _is_torn_header(head: bytes) -> bool:
-    """Whether the start or the end of a header is missing.  The program never writes zeros there."""
+    """Whether a header's first or last bytes were never written.  In an intact header, they are not zero."""
     return len(head) < _HEADER.size or not any(head[: len(_MAGIC)]) or head[-1] == 0
 
 

@@ -1,9 +1,9 @@
-"""The log on disk: segments in a directory, one frame and one ``fdatasync`` per sync.
+"""The write-ahead log on disk: a directory of segments, with one frame and one ``fdatasync`` per sync.
 
-Appended entries stay in memory until :meth:`SegmentedLog.sync`, which writes and syncs them as one frame, or several
-above ``FRAME_BODY_BYTES``.  At most one frame is therefore not durable, and a crash cannot damage a frame that is
-followed by an intact one.  Nor can a crash leave a log that ends before the entry recorded in ``log-end``
-(``log_end.py``).
+Appended entries stay in memory until :meth:`SegmentedLog.sync` writes them as one frame, or as several if they exceed
+``FRAME_BODY_BYTES``.  Each frame is synced before the next is written.  So at most one frame is not durable, and a
+crash cannot damage a frame that is followed by an intact one.  Nor can a crash leave a log that ends before the entry
+recorded in ``log-end`` (``log_end.py``).
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class SegmentedLog:
     content of a frame, which has at least one entry.  ``recent_syncs`` has the durations of the last syncs,
     and ``syncs`` counts all of them.
 
-    ``end`` has been loaded, unless the log is new.  If the log lacks the entry that it names, opening raises
-    CorruptionError, unless a snapshot contains the entry, which means that its index is at most ``covered()``.
+    ``end`` must already be loaded, unless the log is new.  Opening raises CorruptionError if the log lacks the entry
+    that ``end`` records, unless a snapshot covers that entry: its index is at most ``covered()``.
     """
 
     def __init__(
@@ -74,10 +74,10 @@ class SegmentedLog:
         self._handle: int | None = None
         self.recent_syncs = RecentSyncs()
         self.syncs = Histogram()
-        #: Segments that were begun behind a full one, and those that compaction has removed.
+        #: How many segments were started because the previous one was full, and how many compaction has removed.
         self.rotations = 0
         self.removals = 0
-        #: For how long the last full segment was written to, since this log was opened.
+        #: How long the last full segment took to fill, not counting any time before this log was opened.
         self.filled_in_ns = 0
         self._begun_ns = time.perf_counter_ns()
         with fuse.guard(f"opening the log in {directory}"):
@@ -138,7 +138,7 @@ class SegmentedLog:
         )
 
     def _is_known(self, segments: Sequence[Segment], index: Index, term: Term) -> bool:
-        """Whether the log has the recorded entry.  An entry before the start of the log belongs to a snapshot."""
+        """Whether the entry at ``index`` has this term.  True for an index that has been compacted away."""
         for segment in segments:
             if segment.first <= index <= segment.last:
                 return term in (0, next(segment.read(index, index)).term)
@@ -193,7 +193,7 @@ class SegmentedLog:
             self._open_handle()
 
     def compact_to(self, index: Index) -> None:
-        """Drop entries up to ``index``, as far as whole segments hold them; never the last segment."""
+        """Delete the segments whose entries are all at or below ``index``, but never the last segment."""
         with self._fuse.guard(f"compacting the log in {self._directory}"):
             while len(self._segments) > 1 and self._segments[0].last <= index:
                 self._remove(self._segments.pop(0))
@@ -279,7 +279,7 @@ class SegmentedLog:
         self._fs.fsync_dir(self._directory)
 
     def _settle(self, last: Index) -> None:
-        """Record ``last`` as the end of the log; it is an entry of the log or the one before its first."""
+        """Durably record ``last`` as the log's end; it must be in the log, or be ``first_index - 1``."""
         term = next(self.read(last, last)).term if last >= self.first_index else 0
         self._end.settle(last, term)
 

@@ -1,16 +1,16 @@
 """The record of the newest durable entry, in a file beside the log.
 
-A crash can tear the last write to the log, which then ends earlier.  Without this record, a log whose acknowledged end
-was lost would look the same.  The record is a lower bound: it names an entry only after that entry is durable, and it
-is moved back and synced before entries are truncated.  After any crash the log reaches at least the recorded entry; if
-it does not, entries have been lost.
+A torn write at a crash leaves a log that is shorter but valid.  A log that has lost acknowledged entries at its end
+looks the same, so this record is needed to tell the two apart.  The record is a lower bound: it names an entry only
+after that entry is durable, and it is moved back and synced before entries are truncated.  After any crash the log
+reaches at least the recorded entry; if it does not, entries have been lost.
 
-The record is written after every sync of the log, but not synced itself.  It survives the end of the process; a power
-loss may leave an older record.  It has index and term, because in Raft these identify an entry and all entries before
-it.
+The record is written after every sync of the log, but is itself synced only occasionally.  So it survives a crash of
+the process, while a power loss may leave an older record.  It holds an index and a term, which identify an entry and
+all entries before it (Raft's Log Matching Property).
 
-The file has two slots, written in turn, so that a torn sector leaves one intact.  The slot with the greatest index is
-the newest, because both are written and synced when the index decreases.
+The file has two slots that are written alternately, so that a torn write leaves one intact.  The slot with the greater
+index is the newer one, because both are written and synced whenever the index decreases.
 """
 
 from __future__ import annotations
@@ -53,7 +53,8 @@ class LogEnd:
         self.index: Index = 0
         self.term: Term = 0
         self._handle: int | None = None
-        #: A record that was not loaded is ignored: an older version may have continued after an interrupted upgrade.
+        #: Set by load() or settle().  A file that was not loaded is replaced, because it may be stale: after an
+        #: interrupted upgrade, an older version may have changed the log without updating the record.
         self._exists = False
         self._slot = 0
         self._unsynced = 0

@@ -1,4 +1,4 @@
-"""How long the syncs of the log have taken in the last seconds."""
+"""Tracks the latency of the log's recent syncs."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ _MAX_SYNCS: Final = 1024
 
 
 class RecentSyncs:
-    """The last syncs.  One thread may add them while another one reads."""
+    """A sliding window of sync durations.  One thread may add to it while another reads."""
 
     def __init__(self) -> None:
-        #: The end and the duration of each.
+        #: The end time and the duration of each sync.
         self._syncs: deque[tuple[int, int]] = deque(maxlen=_MAX_SYNCS)
 
     def add(self, started_ns: int, ended_ns: int) -> None:
@@ -24,7 +24,10 @@ class RecentSyncs:
         self._syncs.append((ended_ns, ended_ns - started_ns))
 
     def median_ns(self) -> int:
-        """The median of the five seconds up to the last sync, or of the last five syncs if those are more; else 0."""
+        """The median duration over the five seconds up to the last sync, or 0 before the first sync.
+
+        If there were fewer than five syncs in that time, the last five are used.
+        """
         syncs = self._syncs.copy()
         if not syncs:
             return 0

@@ -1,4 +1,4 @@
-"""The file systems for data that is thrown away, and for data that is only looked at."""
+"""File systems that skip syncs: one for throwaway data, and one for read-only inspection."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class _UnsyncedFiles(OsFileSystem):
 
 
 class UntouchedFiles(_UnsyncedFiles):
-    """Reads the real file system.  What a reader would tidy up by renaming or removing stays as it is."""
+    """A read-only view of the real file system, which ignores the renames and removals of a reader's cleanup."""
 
     def create(self, path: Path) -> int:
         """Raise OSError."""
@@ -40,7 +40,7 @@ def file_system_for(directory: Path) -> FileSystem:
 
 
 def keep_scratch(scratch: Path, directory: Path) -> None:
-    """Make all that is in the directory ``scratch`` durable, and only then rename it to ``directory``, durably."""
+    """Sync everything in the directory ``scratch``, and only then rename it durably to ``directory``."""
     fs = OsFileSystem()
     _sync_tree(fs, scratch)
     fs.rename(scratch, directory)
@@ -52,7 +52,7 @@ def _sync_tree(fs: FileSystem, directory: Path) -> None:
         if path.is_dir():
             _sync_tree(fs, path)
         elif path.is_file():  # HashiCorp Raft's directory also has sockets
-            handle = fs.open(path, writable=True)  # Windows syncs no file that is open only for reading
+            handle = fs.open(path, writable=True)  # Windows cannot sync a file that is open only for reading
             try:
                 fs.fsync(handle)
             finally:

@@ -1,4 +1,4 @@
-"""One file of the log.  It is created at full length, filled frame by frame, and never changed in place."""
+"""One file of the log.  It is preallocated, filled frame by frame, and its frames are never changed in place."""
 
 from __future__ import annotations
 
@@ -17,9 +17,11 @@ from matchengine.replication.storage.files import FileSystem, publish, reading, 
 SEGMENT_NAME = re.compile(r"[0-9]{20}\.log")
 #: Longer files are not read into memory; segments of the log are far smaller.
 LARGEST_SEGMENT_BYTES = 256 * 1024 * 1024
-#: Zeros written ahead of the frames: a sync over them takes a third less time than into reserved space.
+#: How many zeros are written ahead of the frames.  Syncing an overwrite takes a third less time than syncing a write
+#: into space that is only preallocated.
 _BLANK_BYTES = 256 * 1024
-#: Larger frames use the zeros up after a few syncs, so nearly every byte would be written twice.
+#: Zeros are written ahead only for frames up to this size.  Larger frames would use them up within a few syncs, so
+#: nearly every byte would be written twice.
 _SMALL_FRAME_BYTES = _BLANK_BYTES // 8
 _COPY_BYTES = 1024 * 1024
 REMEDY = f"do not delete it by hand: {REJOIN}, or restore the file from a copy"
@@ -36,11 +38,11 @@ def segment_names(fs: FileSystem, directory: Path) -> list[str]:
 
 
 class Segment:
-    """The index of the frames in one file.
+    """One segment file, with an in-memory index of its frames.
 
-    ``first`` is the segment's oldest entry, or the next one if it is empty.  ``last`` is the newest entry or ``first -
-    1``. ``end`` is the offset after the last frame, ``capacity`` the length of the file.  ``version`` is the format
-    version; the log never writes to an older one.
+    ``first`` is the index of the segment's oldest entry, or of the next entry if the segment is empty.  ``last`` is the
+    index of its newest entry, or one less than ``first``.  ``end`` is the offset after the last frame, and ``capacity``
+    the length of the file.  ``version`` is the format version; the log never appends to a segment in an older format.
     """
 
     def __init__(self, fs: FileSystem, path: Path, first: Index, salt: int, capacity: int, version: int) -> None:
@@ -151,8 +153,7 @@ class Segment:
         """Replace the segment atomically and durably by a copy in the newest format that ends before ``index``.
 
         Truncating in place could lose earlier entries of the same frame, and could let later frames reappear.  The last
-        frame is always encoded again, because only the newest format lets a start distinguish a torn frame from other
-        damage.
+        frame is always re-encoded, because only the newest format lets recovery tell a torn write from corruption.
         """
         kept = Segment(self._fs, self.path, self.first, self._salt, self.capacity, frames.FORMAT_VERSION)
         number = bisect_right(self._firsts, index - 1) - 1

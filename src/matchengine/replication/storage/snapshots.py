@@ -1,4 +1,4 @@
-"""The snapshot store on disk: one file per snapshot, which is visible after its commit."""
+"""The snapshot store on disk: one file per snapshot, which becomes visible only when it is committed."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ _logger = logging.getLogger(__name__)
 class SnapshotFiles:
     """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` in a directory.
 
-    Files are named ``<term>-<index>-<sequence>.snap``.  The newest ``retain`` intact ones are kept.  Several threads
-    may use the store at the same time, but only one thread each sink.
+    Files are named ``<term>-<index>-<sequence>.snap``.  The newest ``retain`` intact snapshots are kept.  The store is
+    thread-safe, but each sink may be used by only one thread.
     """
 
     def __init__(self, fs: FileSystem, directory: Path, fuse: Fuse, *, retain: int = RETAIN) -> None:
@@ -73,7 +73,7 @@ class SnapshotFiles:
             self._drop_oldest()
 
     def _chunks(self, path: Path) -> Iterator[bytes]:
-        """An empty chunk after opening the file, then the state bytes."""
+        """Yield an empty chunk as soon as the file is open, and then the state bytes."""
         with self._fuse.guard(f"reading {path}"), reading(self._fs, path) as handle:
             reader = SnapshotReader(self._fs, handle, path)
             reader.meta()

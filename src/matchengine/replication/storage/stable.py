@@ -1,4 +1,7 @@
-"""Term and vote in one checksummed file, which is replaced atomically."""
+"""Term and vote in one checksummed file, which is replaced atomically.
+
+Raft needs both to survive a crash: a node that forgot its vote could vote twice in one term.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ _REMEDY = f"do not delete it, the node could vote twice: {REJOIN}"
 class StableFile:
     """Term and vote in the file ``path``.
 
-    With ``must_exist``, a missing file has been lost.
+    With ``must_exist``, a missing file is reported as data loss instead of being taken for a new node's.
     """
 
     def __init__(self, fs: FileSystem, path: Path, fuse: Fuse, *, must_exist: bool = False) -> None:

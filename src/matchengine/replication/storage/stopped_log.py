@@ -1,4 +1,4 @@
-"""Reads the log of a node that does not run, also a damaged one; nothing in it is changed."""
+"""Reads the log of a stopped node, even a damaged log, without changing it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class StoppedLog:
 
 @contextmanager
 def stopped_log(path: Path, fs: FileSystem | None = None) -> Iterator[StoppedLog]:
-    """The log in the data directory ``path``, which no node can use meanwhile.
+    """Yield the log in the data directory ``path``, which stays locked so that no node can start on it.
 
     Raises DataDirError if a node runs there, or if it is not the directory of a node on the backend ``matchengine``.
     """

@@ -61,12 +61,12 @@ class Storage:
         with self._fuse.guard("restoring"):
             state = (
                 self.stable.load()
-            )  # first, because a record of an unknown version must leave the directory unchanged
+            )  # load it first, so that a record of an unknown version fails before the directory is changed
             snapshot = self.snapshots.newest()
             self._reconcile(snapshot)
             entries = tuple(self.log.read(self.log.first_index, self.log.last_index))
             current = self._hard_state(state, snapshot, entries)
-            if current != state:  # the core does not write this term again, but may append entries of it
+            if current != state:  # save the term now: the core will not, but may append entries in it
                 self.stable.save(current)
             return Restored(current, snapshot, entries)
 
@@ -76,7 +76,7 @@ class Storage:
             return tuple(self.log.read(self.log.first_index, self.log.last_index))
 
     def state_if_empty(self) -> HardState | None:
-        """Term and vote of a node that has neither entries nor a snapshot; None for any other."""
+        """The term and vote if the node has neither entries nor a snapshot; otherwise None."""
         return None if self.log.last_index or self.snapshots.newest() else self.stable.load()
 
     def bootstrap(self, restored: Restored) -> None:
@@ -110,7 +110,7 @@ class Storage:
             self.log.compact_to(max((write.compact_to or 0 for write in writes), default=0))
 
     def fsync_us_median(self) -> float:
-        """Median of the log's syncs of the last seconds in microseconds; 0.0 before the first."""
+        """The median latency of the log's recent syncs in microseconds; 0.0 before the first sync."""
         return self.log.recent_syncs.median_ns() / 1000
 
     def close(self) -> None:
