@@ -85,7 +85,7 @@ async def test_a_refused_request_takes_no_memory(sizes):
         future.set_result(Outcome(1))
     with pytest.raises(RefusedError, match="empty"):
         await stream.write()
-    assert memory._used == 0
+    assert memory._started_bytes == 0
 
 
 async def test_requests_that_wait_count_in_the_memory_of_the_node():

@@ -1,6 +1,12 @@
-"""The quotas of each client: its calls, its sessions, its subscriptions, and its pauses of the state machine.
+"""Per-client quotas for calls, sessions, subscriptions, and pauses of the state machine.
 
-The quotas for bytes are in :mod:`.request_memory`, which pure modules import.
+All clients share one node, so a client without limits could starve the others.  Open calls, sessions and subscriptions
+are plain counters.  Rates use the generic cell rate algorithm (GCRA), a token bucket that stores one timestamp per
+client: the theoretical arrival time, at which the client's bucket will be full again.  Each unit of work moves that
+time ahead.  A client whose time is more than the burst ahead of the clock is delayed by the excess, or refused if that
+delay is too long.  :class:`ClientRate` applies the algorithm to counts, and :class:`Turn` to seconds of work.
+
+The quotas for bytes are in :mod:`.request_memory`, so that pure modules can import them.
 """
 
 from __future__ import annotations
@@ -21,18 +27,18 @@ from matchengine.util.shielding import shield
 
 T = TypeVar("T")
 
-#: Clients that are remembered; those that have nothing to wait for are forgotten first.
+#: Once this many clients are tracked, a new client triggers a sweep that drops all clients whose bucket is full.
 _MAX_CLIENTS: Final = 8192
-#: A client that is ahead of its rate is delayed up to this time; beyond it, it is refused.
+#: A client above its rate is delayed by up to this time, and refused if it would have to wait longer.
 _MAX_DELAY_S: Final = 1.0
-#: A client may make the calls of this many seconds at once, as when it starts.
+#: The burst for calls, in seconds' worth of the rate.  Clients need it when they start, for example.
 _BURST_S: Final = 1.0
 
-#: The part of the time for which one client may pause the state machine in the long run, and the seconds at once.
+#: The long-run fraction of time for which one client may pause the state machine, and its burst in seconds of pause.
 PAUSE_SHARE: Final = 0.1
 PAUSE_BURST_S: Final = 0.05
-#: Every command waits for a copy of the state, or for the syncs of a snapshot, so a client may have either made only
-#: for this part of the time.  That adds no more than this many seconds to its wait: a large one is rare anyway.
+#: A copy of the state, or the syncs of a snapshot, delay every command, so they get this smaller fraction of time.  The
+#: extra delay for the client is capped, because a large copy is rare anyway.
 COPY_SHARE: Final = 0.01
 _MAX_COPY_DELAY_S: Final = 2.0
 #: A client that would have to wait longer for its next pause is refused.
@@ -40,19 +46,23 @@ MAX_PAUSE_DELAY_S: Final = 10.0
 
 
 class ClientRate:
-    """Lets each client do ``limit`` things a second, 0: any number; those of ``burst_s`` seconds may come at once."""
+    """A per-client rate limiter (GCRA): ``limit`` units a second, with a burst of ``burst_s`` seconds' worth.
+
+    A ``limit`` of 0 disables it.  Call :meth:`take` before work whose cost is known, and :meth:`charge` after work
+    whose cost was not.
+    """
 
     def __init__(self, limit: int, clock: Callable[[], float] = time.monotonic, burst_s: float = 0.0) -> None:
         self._limit = limit
         self._clock = clock
         self._burst_s = burst_s
-        #: When each client will have kept to its rate, if it does nothing more.
+        #: Each client's theoretical arrival time: when its bucket will be full again if it does nothing more.
         self._due: dict[str, float] = {}
 
     def take(self, client: str, count: float = 1) -> float | None:
-        """Count what a client does; returns the time to wait before it is done, in seconds.
+        """Charge ``count`` units to the client, and return how many seconds it must wait before the work begins.
 
-        Returns None, and counts nothing, if that is too long.
+        Returns None, and charges nothing, if the wait would exceed ``_MAX_DELAY_S``.
         """
         if not self._limit:
             return 0.0
@@ -64,7 +74,7 @@ class ClientRate:
         return wait_s
 
     def charge(self, client: str, count: float) -> None:
-        """Count what a client has done already; what it does next waits for that."""
+        """Charge ``count`` units for work that is already done; this delays the client's next :meth:`take`."""
         if not self._limit:
             return
         now = self._clock()
@@ -75,9 +85,10 @@ class ClientRate:
 
 
 class CallLimits:
-    """Lets each client begin ``calls`` a second, and have ``open_calls`` in flight; 0 for any number of either.
+    """Limits each client to ``calls`` new calls a second and ``open_calls`` in flight; 0 disables either limit.
 
-    ``memory`` is the bound of its :class:`RequestMemory`, in bytes; ``total`` counts that of all clients.
+    ``memory`` is the limit of each client's :class:`RequestMemory` in bytes, and ``total`` is the node's memory for all
+    clients.  Every successful :meth:`begin` must be followed by one :meth:`end` with the same ``size``.
     """
 
     def __init__(
@@ -97,10 +108,11 @@ class CallLimits:
         self._memory: dict[str, RequestMemory] = {}
 
     def begin(self, client: str, size: int = 0, *, is_paced: bool = False) -> float:
-        """Count a call, which must :meth:`end`; returns the time to wait before it is served, in seconds.
+        """Admit a call, and return how many seconds it must wait before it is served.
 
-        ``size`` is that of its request, or 0 for a stream of requests, which counts them itself.  Raises BusyError if
-        the client has reached a limit; the call has not begun then.  ``is_paced`` if it has passed :meth:`pace`.
+        ``size`` is the size of its request, or 0 for a request stream, which accounts for its own memory.  ``is_paced``
+        says that :meth:`pace` has already charged the call.  Raises BusyError if the client has reached a limit; do not
+        call :meth:`end` then.
         """
         if self._open_calls and self._open[client] >= self._open_calls:
             raise BusyError(
@@ -115,7 +127,7 @@ class CallLimits:
             )
         wait_s = 0.0 if is_paced else self.pace(client)
         memory.hold(size)
-        memory.take(size)
+        memory.start(size)
         self._memory[client] = memory
         self._open[client] += 1
         return wait_s
@@ -131,13 +143,13 @@ class CallLimits:
         return wait_s
 
     def charge(self, client: str, calls: float) -> None:
-        """Count calls that have been served against the client's rate."""
+        """Charge calls that have already been served to the client's rate."""
         if client:
             self._rate.charge(client, calls)
 
     @contextmanager
     def further_calls(self, client: str, wanted: int) -> Iterator[int]:
-        """Inside a call that carries ``wanted`` others: how many of them the client's limit lets be open meanwhile."""
+        """Reserve open-call slots for up to ``wanted`` calls that an admitted call carries; yields how many it got."""
         if not (client and self._open_calls):
             yield wanted
             return
@@ -149,33 +161,34 @@ class CallLimits:
             self._open[client] -= admitted
 
     def memory_of(self, client: str) -> RequestMemory:
-        """What the requests of a client take that has calls in flight."""
+        """The memory account of a client, which must have a call in flight."""
         return self._memory[client]
 
     def end(self, client: str, size: int = 0) -> None:
-        """A call that has begun is over."""
+        """Release the slot and the memory that :meth:`begin` reserved for a call."""
         self._open[client] -= 1
-        self._memory[client].give_back(size)
+        self._memory[client].finish_and_release(size)
         if not self._open[client]:
             del self._open[client], self._memory[client]
 
 
 class SessionLimit:
-    """Lets each client with a certificate have ``limit`` sessions, 0: any number.  ``read_index`` is the node's.
+    """Limits each client with a certificate to ``limit`` sessions; 0 disables the limit.
 
-    This is a rule of the leader, not of the log.  A session counts from before its entry is proposed, and until that
-    entry has an outcome, also if its client has given up.
+    The leader enforces this before it proposes, so it is not a replicated rule.  A new session counts from before its
+    entry is proposed until that entry has an outcome, even if the client has given up.  ``read_index`` is the node's
+    read barrier.
     """
 
     def __init__(self, limit: int, read_index: Callable[[], Awaitable[object]]) -> None:
         self._limit = limit
         self._read_index = read_index
         self._opening: Counter[str] = Counter()
-        #: Set when no session of the client is being opened any more.
+        #: Set once the client has no more sessions being opened.
         self._settled: dict[str, asyncio.Event] = {}
 
     async def admit(self, machine: SessionMachine, open_one: Callable[[], Awaitable[SessionAnswer]]) -> SessionAnswer:
-        """The answer of ``open_one()``; BusyError if the caller has enough sessions in ``machine``."""
+        """Return the answer of ``open_one()``; raises BusyError if the caller is at its limit in ``machine``."""
         caller = CALLER.get()
         if not self._limit or not is_client(caller):
             return await open_one()
@@ -192,7 +205,7 @@ class SessionLimit:
 
     async def _require_room(self, machine: SessionMachine, caller: str) -> None:
         while True:
-            await self._read_index()  # a new leader may not have applied what earlier ones have opened
+            await self._read_index()  # a new leader may not yet have applied its predecessors' OPEN entries
             count = machine.count_of(caller)
             if count >= self._limit:
                 raise BusyError(
@@ -201,12 +214,12 @@ class SessionLimit:
                 )
             if count + self._opening[caller] < self._limit:
                 return
-            # The sum may be too high: a session is in the machine before the call that opens it goes on.
+            # The sum may count a session twice, as it is in the machine before its call resumes.  Wait and recount.
             await self._settled.setdefault(caller, asyncio.Event()).wait()
 
 
 class Subscriptions:
-    """Lets each client have ``client_limit`` feeds and watches, and all clients ``limit``; 0 for any number."""
+    """Limits feeds and watches to ``client_limit`` per client and ``limit`` in total; 0 disables either limit."""
 
     def __init__(self, client_limit: int, limit: int) -> None:
         self._client_limit = client_limit
@@ -241,15 +254,19 @@ class Subscriptions:
 
 
 class Turn:
-    """One client's work: one piece at a time."""
+    """Serializes one client's expensive work, and limits it to ``PAUSE_SHARE`` of the time (GCRA).
+
+    Do the work inside :meth:`taken`, and charge its duration with :meth:`timed`, :meth:`spend` or
+    :meth:`spend_on_snapshot`.  The charge delays the client's next piece of work.
+    """
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
-        #: When the client has made up for its work.
+        #: The theoretical arrival time: when the client will have paid off its past work.
         self._due_s = 0.0
 
     def timed(self, query: Callable[[], T], *, is_copy: bool = False) -> Callable[[], T]:
-        """``query``, whose processor time counts; it may run on any thread."""
+        """Wrap ``query`` to charge its CPU time, at ``COPY_SHARE`` if ``is_copy``; it may run on any thread."""
 
         def run() -> T:
             began = time.thread_time()
@@ -264,16 +281,16 @@ class Turn:
         return run
 
     def spend_on_snapshot(self, seconds: float) -> None:
-        """Count the duration of a snapshot.  Orders go on meanwhile, but their syncs wait for its syncs."""
+        """Charge the duration of a snapshot.  Commands continue meanwhile, but the log's syncs wait for its syncs."""
         self.spend(PAUSE_SHARE * min(seconds / COPY_SHARE, seconds + _MAX_COPY_DELAY_S))
 
     def spend(self, seconds: float) -> None:
-        """Count work."""
+        """Charge ``seconds`` of work at ``PAUSE_SHARE``."""
         self._due_s = max(self._due_s, time.monotonic()) + seconds / PAUSE_SHARE
 
     @asynccontextmanager
     async def taken(self, client: str) -> AsyncIterator[None]:
-        """Wait for the end of this client's earlier work, and as long as that has cost the others."""
+        """Wait until the client's earlier work has ended and its budget allows more; BusyError if that takes long."""
         async with self._lock:
             wait_s = self._due_s - time.monotonic() - PAUSE_BURST_S / PAUSE_SHARE
             if wait_s > MAX_PAUSE_DELAY_S:
@@ -286,15 +303,15 @@ class Turn:
 
     @property
     def is_over(self) -> bool:
-        """Whether nothing of this client has to be remembered."""
+        """Whether the client is idle and has paid off its work, so that this object can be dropped."""
         return not self._lock.locked() and self._due_s <= time.monotonic()
 
 
 class Pauses:
-    """Limits how long each client may pause the state machine; what the node does by itself has no limit.
+    """Limits how long each client may pause the state machine; the node's own work has no limit.
 
     State hashes, backups and large reads need a pause.  With a large state they take a good part of a second, and a
-    client that repeated them at once would leave no time for commands.
+    client that repeated them back to back would leave no time for commands.
     """
 
     def __init__(self) -> None:
@@ -302,7 +319,7 @@ class Pauses:
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[Turn]:
-        """Wait until the client whose call this is may pause the machine; BusyError if that takes too long."""
+        """Wait until the current call's client may pause the machine; raises BusyError if that takes too long."""
         client = CLIENT.get()
         if not client:
             yield Turn()

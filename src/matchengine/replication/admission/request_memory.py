@@ -1,4 +1,20 @@
-"""Bounds the memory that requests take while they have no answer: those of all clients, and those of each."""
+"""Limits the memory of unanswered requests, for the whole node and for each client.
+
+A request stays in memory until it is answered, so clients that send faster than the cluster commits could exhaust the
+node's memory.  Two counters prevent that:
+
+- *Held* bytes are all requests that were read and not answered.  The node refuses a request that exceeds this limit.
+- *Started* bytes are the held requests of one client that are being served.  At this limit a stream stops reading
+  until there is room (backpressure), and a unary call is refused.
+
+For each request, call these methods of :class:`RequestMemory`, always with the same size:
+
+1. ``hold`` when the request has been read.  If it raises BusyError, call nothing else.
+2. ``start`` once ``has_room`` is true.  ``on_room`` tells a waiting stream when to check again.
+3. ``finish_and_release`` when a started request is answered or abandoned, or ``release`` if it was never started.
+
+A buffer that needs only the node's limit uses just ``hold`` and ``release``.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +25,10 @@ from matchengine.errors import BusyError
 
 
 class NodeMemory:
-    """Counts the bytes of all requests that a node has read and not answered; at most ``most``, 0: any number.
+    """Counts the bytes of all requests that a node has read but not answered, up to ``most`` (0 for no limit).
 
-    No client gets more than it leaves free.  So those who hold much are refused while there is room for the others.
+    No client may hold more bytes than would remain free afterwards.  So heavy clients are refused while there is still
+    room for the others.
     """
 
     def __init__(self, most: int = 0) -> None:
@@ -20,7 +37,7 @@ class NodeMemory:
         self.used = 0
 
     def hold(self, client: str, size: int) -> None:
-        """Count a request; raises BusyError, and counts nothing, if there is no room for it."""
+        """Reserve ``size`` bytes for the client; raises BusyError, and reserves nothing, if there is no room."""
         held = self._held.get(client, 0) + size
         if self._most and size and held > self._most - self.used - size:
             raise BusyError(
@@ -32,57 +49,57 @@ class NodeMemory:
         self.used += size
 
     def release(self, client: str, size: int) -> None:
-        """Requests of this size together have been answered, or given up."""
+        """Free ``size`` bytes that :meth:`hold` reserved, for one request or several."""
         self.used -= size
         if held := self._held.pop(client, 0) - size:
             self._held[client] = held
 
 
 class RequestMemory:
-    """Counts the bytes of the requests of one ``client``, over all of its calls.
+    """One client's account for both counters, shared by all of its calls; see the module's docstring.
 
-    A request is held in the memory of the ``node`` from when it is read.  It may have to wait before it begins: those
-    that have begun take at most ``most`` bytes (0: any number), or are a single request that is larger.
+    Held bytes count in ``node``.  Started requests may total ``most`` bytes (0 for no limit), but a single larger
+    request may start if it is alone.
     """
 
     def __init__(self, most: int = 0, node: NodeMemory | None = None, client: str = "") -> None:
         self._most: Final = most
         self._node: Final = node or NodeMemory()
         self._client: Final = client
-        self._used = 0
+        self._started_bytes = 0
         self._has_large_answer = False
-        #: Wake streams that read nothing more until there is room.  The order is that of their arrival.
+        #: Callbacks of the streams that have stopped reading until there is room, in FIFO order.
         self._waiting: dict[Callable[[], None], None] = {}
 
     def hold(self, size: int) -> None:
-        """See :meth:`NodeMemory.hold`."""
+        """Count a request that was just read against the node's limit; raises BusyError if there is no room."""
         self._node.hold(self._client, size)
 
     def release(self, size: int) -> None:
-        """See :meth:`NodeMemory.release`."""
+        """Undo :meth:`hold` for requests that were never started."""
         self._node.release(self._client, size)
 
     def has_room(self, size: int) -> bool:
-        """Whether a request of this size may begin."""
-        return not self._most or not self._used or self._used + size <= self._most
+        """Whether the client's limit lets a request of this size start now."""
+        return not self._most or not self._started_bytes or self._started_bytes + size <= self._most
 
-    def take(self, size: int) -> None:
-        """A request that is held begins."""
-        self._used += size
+    def start(self, size: int) -> None:
+        """Count a held request against the client's limit as well; check :meth:`has_room` first."""
+        self._started_bytes += size
 
-    def give_back(self, size: int) -> None:
-        """Requests that have begun are answered or given up, and no longer held."""
+    def finish_and_release(self, size: int) -> None:
+        """Undo both :meth:`start` and :meth:`hold` for requests that were answered or abandoned, and wake waiters."""
         self.release(size)
-        self._used -= size
+        self._started_bytes -= size
         self._wake()
 
     def begin_large_answer(self) -> bool:
-        """Whether a large answer may be copied into one response now; a client gets one of these at a time."""
+        """Try to take the client's only slot for copying a large answer into one response; False if it is taken."""
         was_free, self._has_large_answer = not self._has_large_answer, True
         return was_free
 
     def end_large_answer(self) -> None:
-        """It was sent, or given up."""
+        """Free the slot of :meth:`begin_large_answer` once the answer is sent or abandoned, and wake waiters."""
         self._has_large_answer = False
         self._wake()
 

@@ -104,11 +104,11 @@ class RequestStream(Generic[Q, R]):
         except BaseException:
             self._memory.release(size)
             raise
-        self._memory.take(size)
+        self._memory.start(size)
         try:
             outcome = await self._commands.propose(request)
         except BaseException:
-            self._memory.give_back(size)
+            self._memory.finish_and_release(size)
             raise
         self._unanswered.append(_Proposed(request, size, outcome))
         self._unanswered_bytes += size
@@ -138,7 +138,7 @@ class RequestStream(Generic[Q, R]):
             self._unanswered.popleft()
             self._unanswered_bytes -= first.size
             self._unanswered_commands -= self._commands_in(first.request)
-            self._memory.give_back(first.size)
+            self._memory.finish_and_release(first.size)
             self._freed.set()
         if self._failure is not None:
             raise self._failure
@@ -167,5 +167,5 @@ class RequestStream(Generic[Q, R]):
         """The stream is over: the outcomes that are still to come will not be awaited."""
         for proposed in self._unanswered:
             proposed.outcome.cancel()
-        self._memory.give_back(self._unanswered_bytes)
+        self._memory.finish_and_release(self._unanswered_bytes)
         self._unanswered_bytes = 0
