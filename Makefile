@@ -11,6 +11,8 @@ PREFIX ?= $(HOME)/.local
 EXTRAS ?= web
 # Paths and options for pytest.
 TESTS ?=
+# 1 or 2 selects a half of make test-ci.
+HALF ?=
 # Parts of make nightly, and of make bench.
 PART ?=
 PARTS ?=
@@ -116,8 +118,9 @@ test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote"
 	$(PYTEST) $(IN_PARALLEL) $(TESTS)
 
 test-ci: $(COMPILED)
-	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 --ignore=$(ALONE) $(TESTS) || failed=1; \
-	$(PYTEST) -m "ci and not nightly" --durations=5 $(ALONE) $(TESTS); \
+	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 --ignore=$(ALONE) $(HALF:%=--half=%) $(TESTS) \
+		|| failed=1; \
+	test "$(HALF)" = 1 || $(PYTEST) -m "ci and not nightly" --durations=5 $(ALONE) $(TESTS); \
 	exit $${failed:-0}
 
 nightly: $(COMPILED) ## Run the long checks, or with PART="rules flows" some of their parts; needs root

@@ -22,7 +22,7 @@ from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
 from matchengine.util.scratch import scratch_path
 from searches import VARIABLE, Search, first_seed
-from tiers import Cost, broken_rule, tier_of
+from tiers import Cost, broken_rule, half_of, is_moved_to_the_night, tier_of
 
 ROOT = Path(__file__).resolve().parents[1]
 DEFAULT_DATA = "../shared/data"
@@ -48,6 +48,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """``--rewrite-traces`` writes what the cores say now into the golden traces; review it as a diff."""
     parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/replication/raft/traces")
     parser.addoption("--no-skips", action="store_true", help="fail a test that lacks a tool, and is skipped")
+    parser.addoption("--half", type=int, choices=(1, 2), help="run only this half of the test files")
+    parser.addoption("--times", type=Path, metavar="FILE", help="append each test's elapsed and CPU seconds to FILE")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -79,6 +81,17 @@ def marks_of(item: pytest.Item) -> set[str]:
     return {mark.name for mark in item.iter_markers()}
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Runs first, because ``-m`` has to see the added marks."""
+    for item in items:
+        if is_moved_to_the_night(item.nodeid, marks_of(item)):
+            item.add_marker(pytest.mark.nightly)
+    if half := config.getoption("--half"):
+        config.hook.pytest_deselected(items=[item for item in items if half_of(item.nodeid) != half])
+        items[:] = [item for item in items if half_of(item.nodeid) == half]
+
+
 def spent() -> Cost:
     times = os.times()
     return Cost(times.user + times.system + times.children_user + times.children_system, times.elapsed)
@@ -95,6 +108,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     if report.when == "teardown" and item.path.parent.name not in collect_ignore:
         cost = Cost(*map(operator.sub, spent(), item.stash[STARTED]))
         report.broken_rule = broken_rule(tier_of(marks_of(item)), cost)
+        report.times_row = f"{cost.elapsed_s:.2f}\t{cost.cpu_s:.2f}\t{item.nodeid}\n"
     return failed_if_skipped(item.config, report)
 
 
@@ -181,6 +195,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         if lines:
             terminalreporter.section(title)
             terminalreporter.write_line("\n".join(sorted(lines)))
+    if path := terminalreporter.config.getoption("--times"):
+        with path.open("a", encoding="utf-8") as file:
+            file.writelines(getattr(report, "times_row", "") for report in terminalreporter.getreports(""))
 
 
 @pytest.fixture(scope="session")

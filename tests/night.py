@@ -31,7 +31,7 @@ class Part(NamedTuple):
 PARTS = {
     "sim": Part("testing/simulator", COMPUTING, tools="pythons"),
     "memory": Part("exchange/test_sanitizers.py fuzz", COMPUTING, targets="fuzz hostile"),
-    "rules": Part("exchange venue", COMPUTING),
+    "rules": Part("exchange venue", COMPUTING, tools="go"),
     "flows": Part("up/flows", COMPUTING),
     "releases": Part("compat", WAITING, tools="go"),
     "upgrades": Part("interop integration/*_upgrade.py", WAITING, tools="go java"),
@@ -46,7 +46,7 @@ PARTS = {
     "chaos": Part("tools/chaos", ALONE, tools="go java", targets="chaos"),
     "network": Part("network", ALONE, tools="go dnsmasq"),
     "package": Part("docs house", COMPUTING, tools="go java prometheus valgrind", targets="lowest"),
-    "library": Part(".", COMPUTING),
+    "library": Part(".", COMPUTING, tools="go"),
 }
 
 #: A skip fails, so these tests are left out.  The first needs a Docker engine, and "platforms" runs the others in Wine.

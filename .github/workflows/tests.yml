@@ -48,8 +48,12 @@ jobs:
 
   ci:
     if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [checks, quick, ci-1, ci-2]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     # The tests create network namespaces and mount file systems, and the manual describes Debian 12.
     # Without --init nothing reaps orphans, and a test that waits for the end of a process would see its zombie.
     container:
@@ -62,7 +66,12 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.job }}
+      - if: ${{ !cancelled() && matrix.job != 'checks' }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-times-${{ matrix.job }}
+          path: build/test-times
 
   parts:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

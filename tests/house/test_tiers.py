@@ -1,4 +1,4 @@
-"""A run names the tests that are too slow for their tier."""
+"""Which tests a tier or a half has, and what a run tells about their times."""
 
 import shutil
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tiers import Cost, broken_rule, tier_of
+from tiers import HASHICORP_IN_CI, Cost, broken_rule, half_of, is_moved_to_the_night, tier_of
 
 TESTS = Path(__file__).resolve().parents[1]
 BUSY = """
@@ -22,6 +22,9 @@ def test_busy(): burn()
 
 @pytest.mark.ci
 def test_marked(): burn()
+
+@pytest.mark.ci
+def test_on_hashicorp(): assert False
 """
 
 
@@ -40,11 +43,41 @@ def test_each_tier_has_its_own_rule(marks, cost, is_broken):
     assert bool(broken_rule(tier_of(marks), cost)) == is_broken
 
 
+@pytest.mark.parametrize(
+    ("test_id", "marks", "is_moved"),
+    [
+        ("tests/test_a.py::test_b[hashicorp]", {"ci"}, True),
+        ("tests/test_hashicorp_port.py::test_b", {"ci"}, True),
+        ("tests/test_a.py::test_b[hashicorp]", set(), False),
+        ("tests/test_a.py::test_b[matchengine]", {"ci"}, False),
+        ("tests/replication/backends/test_backend_contract.py::test_b[hashicorp]", {"ci"}, False),
+    ],
+)
+def test_slow_tests_of_the_hashicorp_backend_run_at_night_except_its_contract(test_id, marks, is_moved):
+    assert is_moved_to_the_night(test_id, marks) == is_moved
+
+
+@pytest.mark.parametrize("test_id", HASHICORP_IN_CI)
+def test_the_exceptions_name_only_what_exists(test_id):
+    path, function = test_id.split("::")
+    assert f"def {function}" in (TESTS.parent / path).read_text()
+
+
+def test_both_halves_have_files_and_no_file_is_split():
+    halves = [{half_of(f"test_{file}.py::test_{test}") for test in range(10)} for file in range(10)]
+    assert set(map(tuple, halves)) == {(1,), (2,)}
+
+
 @pytest.mark.ci
-def test_a_run_with_workers_names_a_slow_test_and_passes(tmp_path):
+def test_a_run_with_workers_keeps_the_times_and_names_a_slow_test(tmp_path):
     shutil.copy(TESTS / "conftest.py", tmp_path)
     (tmp_path / "test_costs.py").write_text(BUSY)
-    command = [sys.executable, "-m", "pytest", "-c", TESTS.parent / "pyproject.toml", "-m", "", "-n", "1", tmp_path]
-    printed = subprocess.check_output(command, text=True)
+    times = tmp_path / "times"
+    times.write_text("0.1\t0.1\t::test_of_an_earlier_step\n")
+    command = [sys.executable, "-m", "pytest", "-c", TESTS.parent / "pyproject.toml", "-n", "1", tmp_path]
+    printed = subprocess.check_output([*command, "-m", "not nightly", f"--times={times}"], text=True)
     (line,) = (line for line in printed.partition("too slow for their tier")[2].splitlines() if "CPU time" in line)
     assert "::test_busy: " in line
+    rows = [row.split("\t") for row in times.read_text().splitlines()]
+    is_busy = {test_id.partition("::")[2]: float(cpu_s) > 1.5 for _, cpu_s, test_id in rows}
+    assert is_busy == {"test_of_an_earlier_step": False, "test_idle": False, "test_busy": True, "test_marked": True}

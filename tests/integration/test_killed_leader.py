@@ -228,6 +228,7 @@ async def test_an_answer_of_many_slices_arrives_once_and_in_order(market, is_pac
     ]
 
 
+@pytest.mark.ci
 async def test_a_leader_that_is_asked_to_stop_hands_over(market):
     async with market.client(market.maker) as client:
         market.fail(client, "terminate")

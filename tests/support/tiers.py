@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import zlib
 from typing import NamedTuple
 
 import pytest
@@ -20,9 +21,29 @@ class Cost(NamedTuple):
 #: The elapsed time allows for the other workers on the same processor.
 MAX_COSTS = {"quick": Cost(1.5, 10), "ci": Cost(180, 360)}
 
+#: The tests of the HashiCorp backend that each change needs: its contract, an exchange whose nodes have both backends,
+#: and a cluster with a node of the Go program.
+HASHICORP_IN_CI = (
+    "tests/replication/backends/test_backend_contract.py::",
+    "tests/integration/test_killed_leader.py::test_a_node_on_hashicorp_raft_takes_binary_order_entry_over",
+    "tests/interop/test_old_versions.py::test_ours_is_elected_with_the_vote_of_an_old_version",
+)
+
 
 def tier_of(marks):
     return next((tier for tier in ("nightly", "ci") if tier in marks), "quick")
+
+
+def is_moved_to_the_night(test_id, marks):
+    """The HashiCorp backend seldom changes, and each of its nodes costs a further process."""
+    is_about_hashicorp = "hashicorp" in test_id.lower()
+    return tier_of(marks) == "ci" and is_about_hashicorp and not test_id.startswith(HASHICORP_IN_CI)
+
+
+def half_of(test_id):
+    """1 or 2.  The tests of a file stay together, because they share fixtures."""
+    file, _, _ = test_id.partition("::")
+    return 1 + zlib.crc32(file.encode()) % 2
 
 
 def broken_rule(tier, cost):
