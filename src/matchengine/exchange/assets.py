@@ -1,4 +1,4 @@
-"""Assets: what accounts can have, how much there is of each, and in which of them an instrument is settled."""
+"""Assets: the currencies and coins that accounts hold, their totals, and each instrument's base and quote asset."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, p
 from matchengine.exchange.queries import Asset, InstrumentAssets
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
-#: Assets are numbered from 1 up to this at the newest level: the futures part of a report has 16 bits for an asset.
+#: The highest asset number at the newest level.  The futures part of a report has only 16 bits for it.
 MAX_ASSETS: Final = 65_535
 _MAX_EARLIER_ASSETS: Final = 4096
 
@@ -25,7 +25,7 @@ _COUNT: Final = Struct("<I")
 
 
 def max_assets(level: int) -> int:
-    """How many assets an exchange can have at a feature level.  None is ever removed."""
+    """The maximum number of assets at a feature level.  Assets are never removed."""
     return MAX_ASSETS if level >= levels.MORE_LISTINGS else _MAX_EARLIER_ASSETS
 
 
@@ -35,7 +35,7 @@ class AssetTable:
     def __init__(self) -> None:
         self._all: list[Asset] = []
         self._by_symbol: dict[str, Asset] = {}
-        #: Deposits less posted withdrawals, by the numbers of all assets.
+        #: Deposits less posted withdrawals, by asset number.  Every asset has an entry.
         self.totals: dict[int, int] = {}
 
     def all(self) -> Sequence[Asset]:
@@ -66,7 +66,10 @@ class AssetTable:
     # --- instruments -------------------------------------------------------------------------
 
     def fitted(self, named: InstrumentAssets, instrument: Instrument) -> InstrumentAssets | None:
-        """``named`` with the units of an instrument; None unless its assets are known and both units are whole."""
+        """``named`` with its conversion factors recomputed for an instrument's tick size and lot size.
+
+        Returns None if an asset is unknown, or if a factor is fractional or too large.
+        """
         base, quote = self.get(named.base), self.get(named.quote)
         if base is None or quote is None:
             return None
@@ -80,7 +83,7 @@ class AssetTable:
         return replace(named, base_per_lot=per_lot, quote_per_amount=per_amount)
 
     def resolve(self, naming: AssetNaming, instrument: Instrument) -> InstrumentAssets | Reason:
-        """The named assets in the units of an instrument, or the reason why it cannot have them."""
+        """The named assets with the instrument's conversion factors, or the reason why it cannot have these assets."""
         if naming.base not in self.totals or naming.quote not in self.totals:
             return Reason.UNKNOWN_ASSET
         if naming.base == naming.quote:
@@ -92,7 +95,7 @@ class AssetTable:
         return wanted
 
     def name(self, naming: AssetNaming, instruments: InstrumentTable, books: Books) -> Reason:
-        """Give an instrument its assets, or change how its fees are paid; the reason of a refusal, or NONE."""
+        """Set an instrument's assets, or change how its fees are paid; returns the reason for a refusal, or NONE."""
         instrument = instruments.get(naming.instrument)
         if instrument is None:
             return Reason.UNKNOWN_INSTRUMENT
@@ -109,11 +112,11 @@ class AssetTable:
     # --- snapshots ---------------------------------------------------------------------------
 
     def freeze(self) -> Iterator[bytes]:
-        """All assets as they are now, as snapshots have them, in chunks that any thread may read."""
+        """Copy the assets, and return them in snapshot format, in chunks that any thread may read."""
         return _pack(list(self._all), dict(self.totals))
 
     def load(self, level: int, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
             defined = self.define(*unpack_asset(take(ASSET.size)), level)
             total = unpack_amount(take(AMOUNT_BYTES))
@@ -134,7 +137,7 @@ def _check_change(books: Books, instrument: int, wanted: InstrumentAssets) -> Re
     present = books.assets(instrument)
     if present is not None and (present.base, present.quote) != (wanted.base, wanted.quote):
         return Reason.ASSETS_ARE_FIXED
-    # All else decides what orders hold.
+    # Only the fee account may change while orders are open: the other settings determine the orders' holds.
     if books.has_orders(instrument) and present != replace(wanted, fee_account=present.fee_account if present else 0):
         return Reason.ORDERS_ARE_OPEN
     if not do_rates_fit(books, instrument, wanted):
@@ -143,6 +146,6 @@ def _check_change(books: Books, instrument: int, wanted: InstrumentAssets) -> Re
 
 
 def do_rates_fit(books: Books, instrument: int, named: InstrumentAssets) -> bool:
-    """Whether an instrument can have its present fee rates with these assets."""
+    """Whether an instrument's current fee rates are valid with these assets and their fee settings."""
     rates = books.rule(instrument, Rule.MAKER_FEE), books.rule(instrument, Rule.TAKER_FEE)
     return named.max_fee <= WHOLE_RATE and (min(rates) >= 0 if named.is_fee_received else max(rates) <= named.max_fee)

@@ -1,6 +1,7 @@
-"""The changes of balances that the engine makes itself.
+"""Posts the balance changes that the engine makes outside matching: funding and busts.
 
-Rules of this file.  A balance changes here only by the movements of a full report, so the journal tells of every unit.
+Rules of this file.  A balance changes here only through a full report's movements, so the journal accounts for every
+unit.
 """
 
 from __future__ import annotations
@@ -24,18 +25,18 @@ def movement_report(
 
 
 class Bookings:
-    """Those of one batch, at the machine level ``level``, the exchange time ``time`` and the index of its log entry."""
+    """The postings of one batch, made at the feature level ``level``, exchange time ``time`` and log ``index``."""
 
     def __init__(self, books: Books, level: int, time: int, index: int) -> None:
         self.books = books
         self.level = level
         self._time = time
         self._index = index
-        #: Packed.  Those of the largest batch take less than 1 MiB.
+        #: The packed full reports.  Even for the largest batch they take less than 1 MiB.
         self.reports: list[bytes] = []
 
     def book(self, report: FullReport) -> None:
-        """Make the movements of a report, which the caller has checked, and give it its place and its balances."""
+        """Post the movements of a validated report, and record the report with its sequence number and balances."""
         books, account = self.books, report.account
         sequence = books.next_sequence(account)
         for row in movements(report):

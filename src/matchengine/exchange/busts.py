@@ -1,9 +1,9 @@
-"""Busts: a trade is undone by opposite bookings, fees included.
+"""Trade busts: a trade is reversed by opposite postings, fees included.
 
-Rules of this file.  Old trades are no replicated state, so the command has the two full reports of its trade; the state
-has only the ids of those that were busted.  Triggered stops, the last price and the statistics stay.  A bust is booked
-whole or not at all.  From level 8 on, it cancels the orders that hold what it has to take back, but only once it has
-found that this is enough.
+Rules of this file.  Past trades are not part of the replicated state, so the command carries the trade's two full
+reports; the state keeps only the ids of busted trades.  A bust does not undo triggered stops, the last price or the
+statistics.  It is booked completely or not at all.  From level 8 on, it cancels orders whose holds lock the funds that
+it has to take back, but only after checking that this frees enough.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from matchengine.exchange.types import (
     Unit,
 )
 
-#: Their ids are kept for ever, and fit one chunk of a snapshot.
+#: The ids of busted trades are kept for ever, and this many fit into one chunk of a snapshot.
 MAX_BUSTS: Final = 131_071
 
 _COUNT: Final = Struct("<I")
@@ -57,12 +57,12 @@ _ORDERS_PER_STEP: Final = 64
 _STATUSES: Final = frozenset(OrdStatus)
 _ORDER_STATE: Final = ("ord_status", "leaves_qty", "cum_qty", "order_qty", "cum_notional")
 
-#: Lets the books execute a batch ahead of the one under way, in steps.
+#: Executes an internal batch on the books, in steps, ahead of the current batch.
 RunAhead: TypeAlias = Callable[[bytes], Generator[None, None, BatchOutcome]]
 
 
 class BustSetting(NamedTuple):
-    """What a bust needs of the exchange; ``reserved(account, asset)`` is what withdrawals have locked."""
+    """The context of a bust; ``reserved(account, asset)`` is the amount that open withdrawals have locked."""
 
     instruments: InstrumentTable
     bookings: Bookings
@@ -79,7 +79,7 @@ class Busts:
     """The trades that were busted."""
 
     def __init__(self) -> None:
-        #: In rising order.
+        #: Trade ids, in ascending order.
         self._ids = array("Q")
 
     def __len__(self) -> int:
@@ -92,11 +92,11 @@ class Busts:
     def execute(
         self, reports: Sequence[FullReport], cover: int | None, setting: BustSetting
     ) -> Generator[None, None, MoneyOutcome]:
-        """Bust the trade with these reports, in steps; the account ``cover`` pays what others cannot."""
+        """Bust the trade with these reports, in steps.  The account ``cover`` makes up any shortfall."""
         instruments, books = setting.instruments, setting.bookings.books
         fills, last_reports = (reports[:2], reports[2:]) if setting.is_fair else (reports, ())
         if setting.bookings.level < levels.RUNNING_FEES:
-            # Older nodes do not see this part of a report.
+            # Older nodes cannot read a report's fee rounding, so every node has to ignore it at this level.
             fills = [replace(fill, fee_rounding=0) for fill in fills]
         if not _is_trade(fills, instruments, books) or not all(_is_of_order(each, fills) for each in last_reports):
             return MoneyOutcome(Reason.INVALID_TRADE)
@@ -112,7 +112,7 @@ class Busts:
             return MoneyOutcome(Reason.ORDER_HAS_ENDED, trade_id)
         orders = _Orders(fills, last_reports, setting)
         if setting.is_fair:
-            # Whatever is due by now happens first, so that the plan is made from the present balances.
+            # Process due events, such as expiries, first, so that the plan starts from current balances.
             yield from orders.run(b"")
         # A cancellation can let floating pegs trade, which changes balances, so the plan is made again after it.
         while (plan := _Plan(fills, cover, orders, setting)).to_free and plan.refusal is None:
@@ -127,11 +127,11 @@ class Busts:
         return MoneyOutcome(Reason.NONE, trade_id)
 
     def pack(self) -> bytes:
-        """The ids, as snapshots have them."""
+        """The ids, in snapshot format."""
         return _COUNT.pack(len(self._ids)) + self._ids.tobytes()
 
     def load(self, take: Callable[[int], bytes], last_trade_id: int) -> None:
-        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Load the output of :meth:`pack`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         (count,) = _COUNT.unpack(take(_COUNT.size))
         if count > MAX_BUSTS:
             raise ValueError(f"snapshot: {count} busts are more than {MAX_BUSTS}")
@@ -144,7 +144,7 @@ class Busts:
 
 
 def _is_trade(fills: Sequence[FullReport], instruments: InstrumentTable, books: Books) -> bool:
-    """Whether these can be the two sides of a trade.  If they can, their bust makes and loses no unit."""
+    """Whether the fills are plausibly the two sides of one trade, so that reversing them conserves every asset."""
     terms = {(each.exec_type, each.trade_id, each.instrument, each.last_px, each.last_qty) for each in fills}
     if sorted(fill.side for fill in fills) != [Side.BUY, Side.SELL] or len(terms) != 1:
         return False
@@ -189,7 +189,7 @@ def _is_of_order(report: FullReport, fills: Sequence[FullReport]) -> bool:
 
 
 def _with_symbol(instrument: int, instruments: InstrumentTable) -> list[Instrument]:
-    """An instrument, and those that have had its symbol since: a change of tick or lot makes a new instrument."""
+    """An instrument and its successors under the same symbol: a new tick size or lot size makes a new instrument."""
     traded = instruments.all()[instrument - 1]
     return [each for each in instruments.with_symbol(traded.symbol) if each.number >= instrument]
 
@@ -205,7 +205,7 @@ def _open_order(order_id: int, books: Books) -> FullReport | None:
 
 
 def _held_asset(order: FullReport, books: Books) -> int | None:
-    """The asset that an open order holds.  A market buy that waits for an auction holds none."""
+    """The asset that an open order's hold locks; None for a market buy that waits for an auction."""
     if (assets := books.assets(order.instrument)) is None:
         return None
     if order.side == Side.SELL:
@@ -214,7 +214,7 @@ def _held_asset(order: FullReport, books: Books) -> int | None:
 
 
 class _Orders:
-    """Cancels orders for a bust, and knows the state of the trade's two orders, also if they end meanwhile."""
+    """Cancels orders for a bust, and tracks the state of the trade's two orders, even if they end meanwhile."""
 
     def __init__(self, fills: Sequence[FullReport], last_reports: Sequence[FullReport], setting: BustSetting) -> None:
         self._books = setting.bookings.books
@@ -223,10 +223,10 @@ class _Orders:
         self._last = {each.order_id: each for each in last_reports}
 
     def state(self, fill: FullReport) -> dict[str, int]:
-        """The fields that describe the order of a fill as it is now."""
+        """The current status and quantities of a fill's order, as fields of a report."""
         now = _open_order(fill.order_id, self._books) or self._last.get(fill.order_id)
         if now is None:
-            # The command does not say how the order has ended, and the report must not bring it back.
+            # The order has ended, but the command does not say how.  The bust report must not show it as open.
             return {"ord_status": OrdStatus.CANCELED if fill.leaves_qty else OrdStatus.FILLED, "leaves_qty": 0}
         return {name: getattr(now, name) for name in _ORDER_STATE}
 
@@ -239,13 +239,13 @@ class _Orders:
             self._last |= {each.order_id: each for each in unpack_full_reports(chunk) if each.order_id in self._ids}
 
     def cancel(self, account: int, asset: int, amount: int) -> Generator[None, None, None]:
-        """Cancel the newest orders of an account that hold an asset, until ``amount`` more of it is free."""
+        """Cancel an account's orders that hold an asset, newest first, until ``amount`` has been freed."""
         books = self._books
         needed = books.balance(account, asset).free + amount
         for place, order_id in enumerate(sorted(books.order_ids(account), reverse=True), 1):
             if books.balance(account, asset).free >= needed:
                 return
-            # It may have ended with its other OCO leg.
+            # The order may have been cancelled together with its other OCO leg.
             order = _open_order(order_id, books)
             if order and _held_asset(order, books) == asset:
                 command = CommandRecord(CommandType.CANCEL, account=account, orig_cl_ord_id=order.cl_ord_id)
@@ -258,7 +258,7 @@ class _Orders:
 
 
 def _changes(report: FullReport) -> Counter[int]:
-    """What its account gets of each asset, the fee included."""
+    """The net change of each asset for the report's account, fee included."""
     changes: Counter[int] = Counter()
     for row in movements(report):
         changes[row.asset] += row.amount
@@ -268,9 +268,9 @@ def _changes(report: FullReport) -> Counter[int]:
 def _opposites(
     fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting
 ) -> Iterator[FullReport]:
-    """The report to each party, followed by that to the fee account."""
-    # A party that covers the other may need what it gets back.  Otherwise a rebate comes back first, because the fee
-    # account may need it to give back the other fee.
+    """The reversing report for each party, each followed by the fee account's report if there was a fee."""
+    # If one party covers the other, reverse its side first: it may need the proceeds to pay.  Otherwise reverse a
+    # rebate first, because the fee account may need that money to refund the other side's fee.
     first = cover if setting.is_fair else None
     for fill in sorted(fills, key=lambda each: (each.account != first, each.settlement.fee if each.settlement else 0)):
         report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **orders.state(fill))
@@ -288,7 +288,7 @@ def _opposites(
 
 
 def _fee_account(instrument: int, traded: InstrumentAssets, setting: BustSetting) -> int:
-    """The present one.  A symbol that was listed again with other assets is another market."""
+    """The market's current fee account.  A symbol that was relisted with other assets counts as another market."""
     heirs = _with_symbol(instrument, setting.instruments) if setting.is_fair else ()
     for heir in reversed(heirs):
         assets = setting.bookings.books.assets(heir.number)
@@ -302,10 +302,11 @@ def _movement(trade: FullReport, account: int, asset: int, movement: MovementPar
 
 
 class _Plan:
-    """How a bust can be booked with the present balances; making it changes nothing.
+    """A dry run of a bust against the current balances; building the plan changes nothing.
 
-    ``reports`` has the opposite bookings and the payments of the cover.  ``to_free`` is what cancellations have to
-    free before, by account and asset.  Neither counts if there is a ``refusal``, because an account is short.
+    ``reports`` has the reversing postings and the covering account's payments.  ``to_free`` has the amounts that
+    cancellations must free first, by account and asset.  If an account is short of funds, ``refusal`` is set, and the
+    other two are meaningless.
     """
 
     def __init__(self, fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting) -> None:
@@ -313,19 +314,20 @@ class _Plan:
         self.to_free: Counter[tuple[int, int]] = Counter()
         self.refusal: MoneyOutcome | None = None
         self._trade, self._cover, self._setting = fills[0], cover, setting
-        # An account on both sides cannot gain by a cover: it has to give back all that it gets back.
+        # Whether the cover takes over the lots that a party cannot give back.  Not for a self-trade, whose account
+        # repays the cover in full instead.
         self._is_taken_over = setting.is_fair and fills[0].account != fills[1].account
         self._planned: Counter[tuple[int, int]] = Counter()
-        #: What the cover has paid for nothing in return.
+        #: Amounts that the cover has paid without receiving lots in return, by account and asset.
         self._lent: Counter[tuple[int, int]] = Counter()
         for report in _opposites(fills, cover, orders, setting):
             self.refusal = self.refusal or self._add(report)
-        # An account on both sides gets back later what it has given first, and must not keep the cover for that.
+        # In a self-trade, the second reversal returns what the first one took, so the account repays the cover.
         for (account, asset), amount in self._lent.items():
             self._pay_cover(account, asset, amount)
 
     def _add(self, report: FullReport) -> MoneyOutcome | None:
-        """Add a report with what it needs; returns the refusal if an account is short."""
+        """Add a reversing report and any cover payments it needs; returns the refusal if an account is short."""
         account, cover, settled, lots_taken = report.account, self._cover, report.settlement, 0
         for asset, change in _changes(report).items():
             if (missing := self._missing(account, asset, -change)) > 0:
@@ -346,10 +348,10 @@ class _Plan:
         return None
 
     def _missing(self, account: int, asset: int, needed: int) -> int:
-        """What an account lacks of an amount, after its orders have given up what they hold."""
+        """An account's shortfall against ``needed``, after planning to free the holds of its orders."""
         missing = needed - self._free(account, asset)
         if missing > 0 and self._setting.is_fair:
-            # A withdrawal keeps its amount, because the bank may have paid.
+            # Funds reserved for a withdrawal cannot be freed, because the bank may already have paid them out.
             locked = self._setting.bookings.books.balance(account, asset).locked
             held = locked - self._setting.reserved(account, asset) - self.to_free[account, asset]
             if freed := min(missing, held):
@@ -362,7 +364,7 @@ class _Plan:
         return self._setting.bookings.books.balance(account, asset).free + self._planned[account, asset]
 
     def _pay_cover(self, account: int, asset: int, amount: int) -> None:
-        """As much of the amount as the account has."""
+        """Pay ``amount`` to the covering account, or as much of it as the account has free."""
         if self._cover is not None and (amount := min(amount, self._free(account, asset))):
             self._pay(account, self._cover, asset, amount)
 
@@ -376,7 +378,7 @@ class _Plan:
 
 
 class _Correction(msgspec.Struct, frozen=True):
-    """What a booked fill has added to a position, in the units of the instrument that has the position since."""
+    """A fill's contribution to a position, in the units of the instrument that holds the position now."""
 
     instrument: int
     lots: int
@@ -387,7 +389,7 @@ class _Correction(msgspec.Struct, frozen=True):
 
 
 def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
-    """That of a booked fill; None if a change of tick or lot has left no whole numbers for it."""
+    """The correction for a booked fill; None if it is fractional after a change of tick size or lot size."""
     instruments, books = setting.instruments, setting.bookings.books
     # Such a change moves the positions to the next instrument with the symbol.
     traded, *_ = heirs = _with_symbol(fill.instrument, instruments)
@@ -403,11 +405,11 @@ def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
 
 
 def _unbook(report: FullReport, correction: _Correction, books: Books) -> FullReport:
-    """Correct a position, and return the report of the bust with it."""
+    """Correct the account's position, and return the bust report with the corrected position."""
     instrument, lots, notional, exact_fee, quote_fee, base_fee = astuple(correction)
     books.unbook(report.account, instrument, report.side, lots, notional, exact_fee, quote_fee, base_fee)
     position = books.position(report.account, instrument)
-    # A position in other units than those of the report's instrument would be misread.
+    # After a relisting, the position is in other units than the report's instrument, and would be misread.
     if position is None or instrument != report.instrument:
         return replace(report, fee=None, fee_rounding=0, position=None)
     return replace(report, position=position.bought - position.sold)

@@ -1,7 +1,8 @@
 """Checks the fee of each fill in an instrument with assets against the rate of its account.
 
-Rules of this file.  It shares no arithmetic with the books.  No report tells how an order's earlier fees were rounded,
-or what capped a rebate.  So a fee is known to within one unit, and a rebate may be smaller than its rate says.
+Rules of this file.  The audit shares no arithmetic with the books.  Reports do not show how an order's earlier fees
+were rounded, or whether a rebate was capped.  So a fee is checked to within one unit, and a rebate may be smaller than
+its rate implies.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ _RATE_SETTINGS: Final = {
 
 
 def check_fees(batch: bytes, reports: Iterable[FullReport], rates: Callable[[int, int], FeeRates]) -> None:
-    """Raise ImbalanceError for a fill among the reports of a batch whose fee does not follow from its rate.
+    """Raise ImbalanceError if the fee of any fill in a batch's reports does not match its rate.
 
-    ``rates`` gives those of an account in an instrument after the batch.  If the batch itself can change a rate, its
-    fills may have come before the change, so they are not checked.
+    ``rates(account, instrument)`` returns the rates in force after the batch.  If the batch itself can change a rate,
+    its fills may have preceded the change, so they are not checked.
     """
     fills = [(each, each.settlement) for each in reports if each.exec_type == ExecType.TRADE and each.settlement]
     if not fills or _may_change_rates(batch):

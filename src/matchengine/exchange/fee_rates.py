@@ -1,7 +1,8 @@
 """The fee rates that an instrument allows, and those that an account is charged.
 
-Rules of this file.  An account's own rate fits the instrument when it is set.  The maximum rate and the fee mode can
-change afterwards, so an own rate is bounded again whenever it is charged.  Holds therefore cover every fee.
+Rules of this file.  An account's own rate is validated against the instrument when it is set.  The instrument's maximum
+rate and fee mode can change afterwards, so the rate is clamped again whenever it is charged.  Holds therefore cover
+every fee.
 """
 
 from __future__ import annotations

@@ -15,14 +15,14 @@ from typing import Final
 from matchengine.exchange.money_codec import MoneyOutcome
 from matchengine.exchange.types import Reason
 
-#: This many fit one chunk of a snapshot, and one response.
+#: This many accounts fit into one chunk of a snapshot, and into one response.
 MAX_FREEZES: Final = 65_536
 
 _COUNT: Final = Struct("<I")
 
 
 class Freezes:
-    """``accounts`` are those that are frozen.  An account can be frozen before it has any money."""
+    """The set of frozen ``accounts``.  An account can be frozen before it has any money."""
 
     def __init__(self) -> None:
         self.accounts: set[int] = set()
@@ -38,11 +38,11 @@ class Freezes:
         return MoneyOutcome(Reason.NONE, account=account)
 
     def pack(self) -> bytes:
-        """The accounts, as snapshots have them."""
+        """The accounts, in snapshot format."""
         return _COUNT.pack(len(self.accounts)) + array("I", sorted(self.accounts)).tobytes()
 
     def load(self, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Load the output of :meth:`pack`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         (count,) = _COUNT.unpack(take(_COUNT.size))
         if count > MAX_FREEZES:
             raise ValueError(f"snapshot: {count} frozen accounts are more than {MAX_FREEZES}")

@@ -1,10 +1,14 @@
-"""Deposits, transfers and withdrawals, each exactly once for ever.
+"""Deposits, transfers and withdrawals, each executed exactly once, however late it is retried.
 
-Rules of this file.  Only the next number of a source is executed, and a refusal uses it up as well: what has failed
-once cannot succeed when it is sent again.  So one number for each source says what is done, however long ago.  Outcomes
-are remembered only for the last requests.  A withdrawal has no timeout, because the bank may have paid.
+A source, such as a payment system, numbers its requests consecutively, so one counter per source is enough to
+deduplicate them for ever.
 
-A group is checked as a whole before anything moves.  It uses up all of its numbers, or none if one is not in turn.
+Rules of this file.  Only the request with a source's next number is executed.  A refusal also consumes the number, so a
+request that failed once cannot succeed on a retry.  Outcomes are remembered only for the most recent requests.  A
+withdrawal never times out, because the bank may already have paid.
+
+A group is checked as a whole before any money moves.  It consumes all of its numbers, or none if any is out of
+sequence.
 """
 
 from __future__ import annotations
@@ -37,12 +41,13 @@ from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind
 
 #: A source is never forgotten.  ``AUTO_SOURCE`` can be added beyond this limit.
 MAX_SOURCES: Final = 8192
-#: The limit below the level ``MORE_SOURCES``, where it also holds for ``AUTO_SOURCE``.
+#: The limit below the level ``MORE_SOURCES``, where ``AUTO_SOURCE`` is not exempt.
 MAX_EARLIER_SOURCES: Final = 4096
-#: The source of requests that name none.  Nobody else may number its instructions, so the two kinds never meet.
+#: The source of requests that specify none.  Clients cannot choose numbers for it, so automatic and explicit numbers
+#: never collide.
 AUTO_SOURCE: Final = "auto"
 MAX_OPEN_WITHDRAWALS: Final = 65_536
-#: Of all sources together.
+#: The number of outcomes that are kept for retries, over all sources together.
 REMEMBERED_OUTCOMES: Final = 65_536
 
 _REQUESTS_PER_STEP: Final = 128
@@ -52,9 +57,9 @@ _COUNT: Final = Struct("<I")
 _SOURCE: Final = Struct("<16sQ")
 _RECORDS_PER_CHUNK: Final = 4096
 
-#: The source, the number, and whether the request ends the withdrawal that has them.
+#: (source, number, whether the request posts or voids the withdrawal with that source and number).
 _Key: TypeAlias = tuple[str, int, bool]
-#: The outcome of a refused request by its position; empty if none is refused.
+#: The first refused request, as {position: outcome}; empty if none is refused.
 _Refusal: TypeAlias = dict[int, MoneyOutcome]
 #: Yields after each piece of work, and returns an outcome for each request.
 _Outcomes: TypeAlias = Generator[None, None, list[MoneyOutcome]]
@@ -83,12 +88,12 @@ def _outcome(request: FundingRequest, reason: Reason, available: int = 0) -> Mon
 
 
 class _Pending:
-    """What the earlier requests of a group will change, if the group is executed."""
+    """The accumulated effect of a group's earlier requests during its dry run."""
 
     def __init__(self) -> None:
-        #: By account and asset.
+        #: The change of the free balance, by account and asset.
         self.free: defaultdict[tuple[int, int], int] = defaultdict(int)
-        #: By asset.
+        #: The sum of the deposits, by asset.
         self.deposited: defaultdict[int, int] = defaultdict(int)
         self.withdrawals = 0
 
@@ -108,15 +113,15 @@ class _Pending:
 
 
 class Funding:
-    """The sources, the open withdrawals and the last outcomes; it keeps the totals of ``assets``."""
+    """The funding sources, open withdrawals and recent outcomes.  It also maintains the totals in ``assets``."""
 
     def __init__(self, assets: AssetTable, freezes: Freezes) -> None:
         self._assets, self._freezes = assets, freezes
-        #: By the names of the sources, the oldest first.
+        #: The next expected number of each source, by name, oldest source first.
         self.next_numbers: dict[str, int] = {}
-        # Both have packed records, the oldest first, so that a snapshot needs only a shallow copy.
+        # The next two tables hold packed records, oldest first, so that a snapshot needs only a shallow copy.
         self._withdrawals: dict[tuple[str, int], bytes] = {}
-        #: A request with its outcome.
+        #: Each value is a packed request followed by its packed outcome.
         self._remembered: OrderedDict[_Key, bytes] = OrderedDict()
 
     def open_withdrawals(self) -> list[FundingRequest]:
@@ -124,17 +129,17 @@ class Funding:
         return list(map(unpack_request, self._withdrawals.values()))
 
     def reserved(self, account: int, asset: int) -> int:
-        """What the open withdrawals of an account have locked of an asset."""
+        """The amount of an asset that an account's open withdrawals have locked."""
         rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
         return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
 
     def first_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
-        """What a repeat of exactly this request would get, if its outcome is remembered."""
+        """The outcome that a retry of exactly this request would get, or None if none is remembered."""
         outcome = self._repeated(request, Reason.NUMBER_REUSED)
         return outcome if outcome and outcome.is_repeat else None
 
     def execute_each(self, requests: Sequence[FundingRequest], bookings: Bookings) -> _Outcomes:
-        """Execute each request by itself, unless that was done before."""
+        """Execute the requests independently of each other.  A retry is not executed again."""
         outcomes = []
         for position, request in enumerate(requests):
             if _is_pause(position):
@@ -143,7 +148,7 @@ class Funding:
         return outcomes
 
     def execute_group(self, requests: Sequence[FundingRequest], bookings: Bookings) -> _Outcomes:
-        """Execute all of the requests or none, unless that was done before."""
+        """Execute all of the requests or none.  A retry is not executed again."""
         if all(map(self._has_used_number, requests)):
             return (yield from self.execute_each(requests, bookings))
         if misnumbered := self._misnumbered(requests, bookings.level):
@@ -185,7 +190,7 @@ class Funding:
         return replace(request, number=number)
 
     def _misnumbered(self, requests: Sequence[FundingRequest], level: int) -> _Refusal:
-        """The first request that cannot have the next number of its source."""
+        """Refuse the first request whose number is out of sequence, or whose source would be one too many."""
         next_numbers: dict[str, int] = {}
         sources = len(self.next_numbers)
         for position, request in enumerate(requests):
@@ -202,7 +207,7 @@ class Funding:
         return {}
 
     def _try_out(self, requests: Sequence[FundingRequest], books: Books) -> Generator[None, None, _Refusal]:
-        """The first request that would be refused if they were executed in order."""
+        """Dry-run the requests in order, and return the first refusal."""
         pending = _Pending()
         for position, request in enumerate(requests):
             if _is_pause(position):
@@ -229,7 +234,7 @@ class Funding:
         if not request.amount:
             return Reason.INVALID_AMOUNT
         if request.kind == MovementKind.DEPOSIT:
-            # Then no balance can overflow, whatever is traded.
+            # Capping the asset's total ensures that no balance can overflow, whatever is traded.
             if total + pending.deposited[request.asset] + request.amount >= MAX_AMOUNT_UNITS:
                 return Reason.TOTAL_OUT_OF_LIMITS
             return Reason.NONE if books.has_room_for(request.account) else Reason.TOO_MANY_ACCOUNTS
@@ -251,7 +256,8 @@ class Funding:
             return self._remember(ending, _outcome(reserved, Reason.NONE))
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
             return repeated
-        # An ending is remembered for longer than its reservation, so a number that is remembered has reserved nothing.
+        # A post or void is remembered for longer than its reservation.  So if the number's own request is still
+        # remembered here, that request did not reserve a withdrawal.
         is_forgotten = 0 < number < self.next_numbers.get(source, 1) and (source, number, False) not in self._remembered
         return MoneyOutcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
 
@@ -284,7 +290,7 @@ class Funding:
         return outcome
 
     def _repeated(self, request: FundingRequest, if_other: Reason) -> MoneyOutcome | None:
-        """The first outcome, or the reason ``if_other`` if it was that of another request; None if none is known."""
+        """The remembered outcome for a retry; ``if_other`` if a different request used the number; None if unknown."""
         record = self._remembered.get(_key(request))
         if record is None:
             return None
@@ -295,12 +301,12 @@ class Funding:
     # --- snapshots ---------------------------------------------------------------------------
 
     def freeze(self) -> Iterator[bytes]:
-        """The present state, as snapshots have it, in chunks that any thread may read."""
+        """Copy the state, and return it in snapshot format, in chunks that any thread may read."""
         sources = [_SOURCE.pack(pack_name("source", name), number) for name, number in self.next_numbers.items()]
         return _chunks(sources, list(self._withdrawals.values()), list(self._remembered.values()))
 
     def load(self, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         for record in _records(take, _SOURCE.size, MAX_SOURCES + 1):
             packed, number = _SOURCE.unpack(record)
             if (source := unpack_name(packed)) in self.next_numbers or not 1 < number <= MAX_INT64:

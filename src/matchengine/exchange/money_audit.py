@@ -1,7 +1,7 @@
 """Checks the invariants of money from full reports alone.
 
-Rules of this file.  It shares no arithmetic with the books, and takes none of their sums on trust: balances are added
-up from movements, and holds are computed from what reports say of orders.
+Rules of this file.  The audit shares no arithmetic with the books, and trusts none of their sums: it adds up balances
+from movements, and recomputes holds from the order state in reports.
 """
 
 from __future__ import annotations
@@ -40,9 +40,10 @@ class ImbalanceError(Exception):
 
 @dataclass(slots=True)
 class _Balance:
-    """``unpriced`` counts the orders whose holds are only known to be at least what ``held`` has for them.
+    """The audit's own view of one balance; ``held`` is a lower bound on the holds of the account's orders.
 
-    The holds of the other orders may be more than ``held`` by ``leeway``.
+    The true holds may exceed ``held`` by up to ``leeway``.  ``unpriced`` counts the orders whose hold price is unknown;
+    while there are any, the holds have no upper bound.
     """
 
     total: int = 0
@@ -54,7 +55,7 @@ class _Balance:
 
 @dataclass(slots=True)
 class _Order:
-    """``name`` is its account and client id.  It holds from ``hold`` to ``hold`` + ``leeway``."""
+    """An open order.  ``name`` is (account, client id), and its hold is between ``hold`` and ``hold + leeway``."""
 
     order_id: int
     name: tuple[int, int]
@@ -63,30 +64,31 @@ class _Order:
     hold: int
     leeway: int
     is_priced: bool
-    #: Whether it may still hold its fee for each lot, as all orders do below the level RUNNING_FEES.
+    #: Whether the order's hold may still round the fee per lot, as all holds do below the level RUNNING_FEES.
     may_hold_per_lot: bool
     oco_leg: _Order | None = None
 
 
 class MoneyAudit:
-    """Is fed all full reports of an exchange, from its beginning or from :meth:`begin_with`.
+    """Audits the stream of all full reports of an exchange, from its beginning or from :meth:`begin_with`.
 
-    It raises ImbalanceError, after which it is of no use, unless all of this holds:
+    It raises ImbalanceError, and is unusable afterwards, unless all of these invariants hold:
 
     - In each asset, all accounts together have the deposits less the posted withdrawals and the transfers to futures.
     - What is locked is the holds of open orders plus the reserved withdrawals.
     - Nothing is negative.
     - The movements add up to the balances, and those of a fill are its price and quantity.
 
-    No report tells the price at which a market buy is held in an auction, or a trailing buy without a limit that was
-    amended or is older than the audit.  While an account has such an order, it may have locked more.  Nor does a report
-    tell how an order's fees were rounded, so the hold of a buy that has traded is known to within one unit.
+    Reports do not show the hold price of a market buy in an auction, or of a trailing buy without a limit that was
+    amended or predates the audit.  While an account has such an order, it may have more locked than the audit computes.
+    Nor do reports show how an order's fees were rounded, so the hold of a partly filled buy is checked to within one
+    unit.
 
-    ``assets`` gives those of an instrument as they are behind the batch that is fed.
+    ``assets(instrument)`` returns an instrument's assets as they are after the batch that is being fed.
     """
 
     def __init__(self, assets: Callable[[int], InstrumentAssets | None]) -> None:
-        #: What all accounts have together in their spot balances, by asset.
+        #: The total of all spot balances, by asset.
         self.totals = Counter[int]()
         self._assets = assets
         self._level = 0
@@ -96,14 +98,14 @@ class MoneyAudit:
         self._last_prices: dict[int, int] = {}
 
     def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder], level: int) -> None:
-        """Take the state of a snapshot at a machine level, before anything is fed; its holds are checked."""
+        """Start from a snapshot's state at a feature level, and check its holds.  Call this before :meth:`feed`."""
         balances, self._level = [*balances], level
         for account, asset, free, locked, reserved in balances:
             self._balances[account, asset] = _Balance(free + locked, reserved)
             self.totals[asset] += free + locked
         for each in orders:
             if assets := self._assets(each.instrument):
-                # The stop price of a trailing buy has only fallen since the hold was made.
+                # A trailing buy's stop price can only have fallen since its hold was placed, so it is a lower bound.
                 price = each.price or each.stop_price
                 is_priced = bool(each.price or (price and not each.trail))
                 order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True)
@@ -111,7 +113,7 @@ class MoneyAudit:
         self.compare(balances)
 
     def feed(self, reports: Iterable[FullReport], level: int) -> int:
-        """Check the reports of the next batch, which has a machine level; returns the number of their movements."""
+        """Check the reports of the next batch, executed at ``level``; returns the number of their movements."""
         made, count, self._level = Counter[int](), 0, level
         for report in reports:
             if not report.sequence:
@@ -132,7 +134,7 @@ class MoneyAudit:
         return count
 
     def compare(self, balances: Iterable[BalanceRow]) -> None:
-        """Check all balances of the exchange behind the last batch, so that none has changed without a report."""
+        """Compare all balances after the last batch with the audit's, to catch changes that had no report."""
         found = dict.fromkeys(self._balances, (0, 0, 0)) | {row[:2]: row[2:] for row in balances}
         for (account, asset), (free, locked, reserved) in found.items():
             self._check_balance(account, asset, free, locked)
@@ -159,7 +161,11 @@ class MoneyAudit:
             self._check_balance(report.account, other.received_asset, other.free, other.locked)
 
     def _assets_of(self, report: FullReport) -> InstrumentAssets | None:
-        """Those of the order whose state it tells.  Time may end an order just before its batch names other ones."""
+        """The assets of a report's order, or None if the report does not affect a hold.
+
+        A known order keeps the assets that it was entered with: it may expire just before the same batch changes the
+        instrument's assets or fee settings.
+        """
         if not report.order_id or report.exec_type == ExecType.TRADE_CANCEL:
             return None
         if order := self._orders.get(report.order_id):
@@ -167,7 +173,7 @@ class MoneyAudit:
         return self._assets(report.instrument) if report.balance or report.exec_type == ExecType.NEW else None
 
     def _check_balance(self, account: int, asset: int, free: int, locked: int, priced: int = 0) -> None:
-        """This many of its unpriced orders are known to hold no more than is counted for them."""
+        """Check one balance.  ``priced`` is the number of unpriced orders whose holds are exact for this check."""
         own = self._balances[account, asset]
         most = own.held + own.leeway + own.reserved
         if min(free, locked, own.total, own.reserved) < 0:
@@ -183,7 +189,7 @@ class MoneyAudit:
     # --- holds -----------------------------------------------------------------------------
 
     def _follow(self, report: FullReport, assets: InstrumentAssets) -> None:
-        """Replace the order of a report by what it is behind it."""
+        """Update the tracked order and its hold to the state after the report."""
         before = self._orders.get(report.order_id)
         leg = before and before.oco_leg
         if report.exec_type == ExecType.NEW and report.attributes and report.attributes.oco_leg:
@@ -193,12 +199,12 @@ class MoneyAudit:
             price, is_priced = self._hold_price(report)
             is_old = before is not None and before.may_hold_per_lot and report.exec_type != ExecType.TRADE
             self._add(order := self._order(report, assets, price, is_priced=is_priced, may_hold_per_lot=is_old), None)
-            # The other leg holds nothing from this one's trade or trigger on, although its cancel is yet to come.
+            # Once this leg trades or triggers, the other leg holds nothing, although its cancel report comes later.
             if leg and report.exec_type not in (ExecType.TRADE, ExecType.TRIGGERED):
                 self._add(leg, order)
 
     def _hold_price(self, report: FullReport) -> tuple[int, bool]:
-        """The price at which a buy is held, and True; or the lowest that it may be."""
+        """A buy's hold price and True, or a lower bound and False if the report does not determine the price."""
         given = report.attributes
         if given and given.flags & AttributeFlag.BY_AMOUNT:
             return 0, True
@@ -238,7 +244,7 @@ class MoneyAudit:
         return _Order(each.order_id, name, assets, balance, hold, most - least, is_priced, may_hold_per_lot)
 
     def _add(self, order: _Order, leg: _Order | None) -> None:
-        """``leg`` is counted already."""
+        """Track an order.  Its OCO ``leg`` is already counted, and the pair holds only the larger of the two holds."""
         self._orders[order.order_id] = self._names[order.name] = order
         order.oco_leg = leg
         if leg:
@@ -248,7 +254,7 @@ class MoneyAudit:
         order.balance.leeway += order.leeway
 
     def _remove(self, *legs: _Order | None) -> None:
-        """Take out an order, or both of a pair."""
+        """Stop tracking an order, or both legs of an OCO pair."""
         if orders := [order for order in legs if order]:
             orders[0].balance.held -= max(order.hold for order in orders)
         for order in orders:

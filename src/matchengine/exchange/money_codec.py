@@ -1,7 +1,7 @@
 """Packs and unpacks the batches about money, and their answers; docs/specifications/layout.md has the bytes.
 
 Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field, and bytes that do not have
-the layout, raise ValueError.  Whether a request is valid is for the exchange to say.
+the layout, raise ValueError.  Only the exchange checks whether a request is valid.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from matchengine.exchange.layout import (
 )
 from matchengine.exchange.types import MovementKind
 
-#: The symbol of an asset, and the name of a source: the same text in every log, URL and FIX message.
+#: Maximum length of an asset's symbol or a source's name.  Names are ASCII, to read the same in logs, URLs and FIX.
 MAX_NAME_BYTES: Final = 16
 _NAME: Final = re.compile(rf"[!-~]{{1,{MAX_NAME_BYTES}}}")
 
@@ -47,17 +47,17 @@ OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 MAX_REQUESTS: Final = (MAX_BATCH_BYTES - BATCH_HEADER_BYTES) // REQUEST.size
 #: The kinds of requests that end a withdrawal, and have no number of their own.
 ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
-#: Assets are numbered from 1, so a request with this asset uses its number and never moves anything.
+#: Assets are numbered from 1, so a request for this asset consumes its request number without moving any money.
 NO_ASSET: Final = 0
 
 
 def is_name(name: str) -> bool:
-    """Whether it can be that of an asset or a source: 1 to 16 characters of printable ASCII, without spaces."""
+    """Whether a name is valid for an asset or a source: 1 to 16 printable ASCII characters, without spaces."""
     return _NAME.fullmatch(name) is not None
 
 
 def pack_name(field: str, name: str) -> bytes:
-    """The 16 bytes of the name of an asset or a source; ``field`` is for the error."""
+    """Pack the name of an asset or a source into 16 bytes; ``field`` labels the error message."""
     if not is_name(name):
         raise ValueError(f"{field}: {name!r} is not 1 to {MAX_NAME_BYTES} printable ASCII characters without spaces")
     return name.encode().ljust(MAX_NAME_BYTES, b"\0")
@@ -87,19 +87,19 @@ def _unpack(layout: struct.Struct, record: bytes) -> tuple[Any, ...]:
 
 
 def pack_asset(symbol: str, decimals: int) -> bytes:
-    """The batch that adds an asset.  The ``number`` of its outcome is the asset's."""
+    """The batch that adds an asset.  The outcome's ``number`` is the new asset's number."""
     _check_numbers(8, decimals=decimals)
     return pack_batch_header(KIND_ASSET, 1) + ASSET.pack(pack_name("symbol", symbol), decimals)
 
 
 def unpack_asset(body: bytes) -> tuple[str, int]:
-    """The arguments of :func:`pack_asset`, from what follows the header."""
+    """The inverse of :func:`pack_asset`, given the batch's body."""
     symbol, decimals = _unpack(ASSET, body)
     return unpack_name(symbol), decimals
 
 
 class AssetNaming(msgspec.Struct, frozen=True, gc=False):
-    """The assets that an instrument shall have, as in :class:`~.queries.InstrumentAssets`; all by their numbers."""
+    """A request to set an instrument's assets and fee settings, as in :class:`~.queries.InstrumentAssets`."""
 
     instrument: int
     base: int
@@ -110,13 +110,13 @@ class AssetNaming(msgspec.Struct, frozen=True, gc=False):
 
 
 def pack_naming(naming: AssetNaming) -> bytes:
-    """The batch that names the assets of an instrument, or changes how its fees are paid."""
+    """The batch that sets the assets of an instrument, or changes how its fees are paid."""
     _check_numbers(32, **msgspec.structs.asdict(naming))
     return pack_batch_header(KIND_INSTRUMENT_ASSETS, 1) + NAMING.pack(*msgspec.structs.astuple(naming))
 
 
 def unpack_naming(body: bytes) -> AssetNaming:
-    """The argument of :func:`pack_naming`, from what follows the header."""
+    """The inverse of :func:`pack_naming`, given the batch's body."""
     instrument, base, quote, fee_account, max_fee, is_fee_received = _unpack(NAMING, body)
     return AssetNaming(instrument, base, quote, fee_account, max_fee, bool(is_fee_received))
 
@@ -127,8 +127,8 @@ def unpack_naming(body: bytes) -> AssetNaming:
 class FundingRequest(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """A deposit, a transfer to ``other_account``, or a step of a withdrawal; ``kind`` is a :class:`MovementKind`.
 
-    ``number`` is the next one of ``source``, from 1 on; 0 takes whichever that is.  WITHDRAWAL_POSTED and
-    WITHDRAWAL_VOIDED have the source and the number of the reservation, and nothing else.
+    ``number`` is the source's next sequence number, starting at 1; 0 means: use whichever number is next.
+    WITHDRAWAL_POSTED and WITHDRAWAL_VOIDED carry only the source and the number of the reservation.
     """
 
     kind: int
@@ -140,7 +140,7 @@ class FundingRequest(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=T
     other_account: int = 0
 
     def pack(self) -> bytes:
-        """Its record."""
+        """Return the packed request."""
         _check_kind(self.kind)
         _check_numbers(32, account=self.account, asset=self.asset, other_account=self.other_account)
         _check_numbers(64, number=self.number)
@@ -163,7 +163,7 @@ def pack_funding(requests: Sequence[FundingRequest], *, all_or_nothing: bool = F
 
 
 def unpack_request(record: bytes) -> FundingRequest:
-    """The request with this record."""
+    """Unpack one request."""
     kind, asset, account, other_account, number, packed, source = _unpack(REQUEST, record)
     amount = unpack_amount(packed)
     _check_kind(kind)
@@ -172,14 +172,14 @@ def unpack_request(record: bytes) -> FundingRequest:
 
 
 def unpack_funding(body: bytes) -> list[FundingRequest]:
-    """The argument of :func:`pack_funding`, from what follows the header."""
+    """The inverse of :func:`pack_funding`, given the batch's body."""
     return [unpack_request(body[at : at + REQUEST.size]) for at in range(0, len(body), REQUEST.size)]
 
 
 def unpack_funding_group(body: bytes) -> list[FundingRequest]:
-    """The same for a batch that is all or nothing."""
+    """Like :func:`unpack_funding`, for an all-or-nothing batch."""
     requests = unpack_funding(body)
-    # An ending uses up no number, so nothing would keep a refused one from succeeding when it is sent again.
+    # A post or void consumes no number, so after a refusal of its group, nothing would stop a retry from succeeding.
     if any(request.kind in ENDINGS for request in requests):
         raise ValueError("batch: a group cannot post or void a withdrawal")
     return requests
@@ -200,7 +200,7 @@ def pack_bust(fills: Sequence[FullReport], cover: int | None = None, orders: Seq
 
 
 def unpack_bust(body: bytes) -> tuple[list[FullReport], int | None]:
-    """The reports of :func:`pack_bust`, the fills first, and the covering account, from what follows the header."""
+    """Unpack a bust's body into its reports, the fills first, and the covering account or None."""
     has_cover, cover = _unpack(_COVER, body[: _COVER.size])
     return list(unpack_full_reports(body[_COVER.size :])), cover if has_cover else None
 
@@ -215,7 +215,7 @@ def pack_freeze(account: int, *, is_frozen: bool) -> bytes:
 
 
 def unpack_freeze(body: bytes) -> tuple[int, bool]:
-    """The arguments of :func:`pack_freeze`, from what follows the header."""
+    """The inverse of :func:`pack_freeze`, given the batch's body."""
     is_frozen, account = _unpack(_FREEZE, body)
     return account, is_frozen
 
@@ -224,13 +224,13 @@ def unpack_freeze(body: bytes) -> tuple[int, bool]:
 
 
 class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """What has become of a request; ``reason`` is 0, or the :class:`~.types.Reason` of a refusal.
+    """The outcome of a request; ``reason`` is 0, or the :class:`~.types.Reason` for a refusal.
 
-    ``number`` is that of the asset, the instrument, the request or the trade; with NUMBER_SKIPPED, the one that the
-    source has to use next.  ``is_repeat`` says that this is the outcome of an earlier time, and nothing has changed.
-    ``account``, ``asset`` and ``amount`` are those of a request of funding, also of a withdrawal that it ends.  With
-    INSUFFICIENT_FUNDS, also for a bust, the account needs that amount, and has ``available`` free.  From level 8 on,
-    what its orders hold counts as available for a bust.
+    ``number`` identifies the asset, instrument, request or trade; with NUMBER_SKIPPED, it is the number that the source
+    has to use next.  ``is_repeat`` means that the request was a retry: this is its original outcome, and nothing has
+    changed.  ``account``, ``asset`` and ``amount`` repeat the funding request, or the withdrawal that it posts or
+    voids.  With INSUFFICIENT_FUNDS, for a bust too, the account needs ``amount`` and has only ``available``.  From
+    level 8 on, funds held by the account's orders count as available for a bust.
     """
 
     reason: int
@@ -242,13 +242,13 @@ class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
     is_repeat: bool = False
 
     def pack(self) -> bytes:
-        """Its record."""
+        """Return the packed outcome."""
         amounts = pack_amount(self.amount), pack_amount(self.available)
         return OUTCOME.pack(self.reason, self.is_repeat, self.account, self.asset, self.number, *amounts)
 
 
 def unpack_outcome(record: bytes) -> MoneyOutcome:
-    """The outcome with this record."""
+    """Unpack one outcome."""
     reason, is_repeat, account, asset, number, amount, available = _unpack(OUTCOME, record)
     return MoneyOutcome(
         reason, number, account, asset, unpack_amount(amount), unpack_amount(available), bool(is_repeat)
@@ -256,7 +256,7 @@ def unpack_outcome(record: bytes) -> MoneyOutcome:
 
 
 def unpack_outcomes(answer: bytes) -> list[MoneyOutcome]:
-    """Those of a whole answer, one for each request; ValueError if the batch was refused as malformed."""
+    """The outcomes in an answer, one per request; ValueError if the batch was rejected as malformed."""
     if (kind := answer_header(answer).kind) not in MONEY_KINDS:
         raise ValueError(f"answer: kind {kind} has no outcomes; the batch is malformed, or needs a higher level")
     starts = range(ANSWER_HEADER_BYTES, len(answer), OUTCOME.size)

@@ -1,9 +1,9 @@
-"""The movements of assets that a full report tells of: the rows of feeds, statements, exports and the audit.
+"""Turns full reports into ledger rows, which feeds, statements, exports and the audit all use.
 
-Rules of this file.  The amounts of an account's rows in an asset add up to its free and locked.  Those of all rows with
-one trade id add up to 0 in each asset, and so do the two of a transfer.  Deposits and posted withdrawals have their
-source as the other side, and a transfer to futures has the futures wallet.
-Holds of orders are no movements: they change only what of a balance is free.
+Rules of this file.  An account's rows in an asset add up to its balance, free plus locked.  The rows with one trade id
+add up to 0 in each asset, and so do the two rows of a transfer.  The other side of a deposit or a posted withdrawal is
+its source, and the other side of a transfer to futures is the futures wallet.  An order's hold is not a movement: it
+only shifts funds between free and locked.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from matchengine.exchange.full_reports import BalancePart, FullReport, MovementP
 from matchengine.exchange.types import ExecType, MovementKind
 
 _BETWEEN_ACCOUNTS: Final = (MovementKind.TRANSFER, MovementKind.FEE, MovementKind.COVER)
-#: By what the amount of a report is multiplied for the ``amount`` and the ``reserved`` of its row.
+#: The factors that turn a withdrawal report's amount into its row's ``amount`` and ``reserved``.
 _WITHDRAWALS: Final[dict[int, tuple[int, int]]] = {
     MovementKind.WITHDRAWAL_RESERVED: (0, -1),
     MovementKind.WITHDRAWAL_POSTED: (1, 1),
@@ -27,9 +27,10 @@ _WITHDRAWALS: Final[dict[int, tuple[int, int]]] = {
 class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One change of one balance, in the asset's smallest unit; ``kind`` is a :class:`~.types.MovementKind`.
 
-    ``amount`` is the change of free and locked together, so it is 0 if a withdrawal is reserved or voided; ``reserved``
-    is the change of what withdrawals have locked.  ``free`` and ``locked`` are the balance behind the row.  The next
-    six fields are the report's.  ``source`` and ``number`` name a deposit, a transfer or a withdrawal.
+    ``amount`` is the change of free plus locked, so it is 0 if a withdrawal is reserved or voided; ``reserved`` is the
+    change of the amount that withdrawals have locked.  ``free`` and ``locked`` are the balance after the row.  The
+    fields from ``sequence`` to ``trade_id`` come from the report.  ``source`` and ``number`` identify a deposit, a
+    transfer or a withdrawal.
     """
 
     account: int
@@ -53,8 +54,8 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 def movements(report: FullReport) -> list[Movement]:
     """The rows of a report, in their order; most reports have none.
 
-    A fill and the report of a bust have one for what was paid, one for what was received, and one for a fee that is
-    not 0.  A report of the type MOVEMENT has one.
+    A fill or a bust report has a row for the amount paid, a row for the amount received, and a row for the fee unless
+    that is 0.  A report of the type MOVEMENT has one row.
     """
     if report.balance is not None and report.settlement is not None:
         return _settled(report, report.balance, report.settlement)
@@ -81,9 +82,9 @@ def _settled(report: FullReport, paying: BalancePart, settled: SettlementPart) -
     kind = MovementKind.BUST if is_bust else MovementKind.TRADE
     changes = [(paying.asset, kind, -settled.paid), (settled.received_asset, kind, settled.received)]
     if settled.fee:
-        # A party of a bust may need its fee back in order to pay, and no row may have a balance below 0.
+        # In a bust, a fee refund comes first: the party may need it to pay, and no row may show a negative balance.
         changes.insert(0 if is_bust and settled.fee < 0 else 2, (settled.fee_asset, MovementKind.FEE, -settled.fee))
-    # The report has the balances behind its last row.
+    # The report has only the final balances, so work backwards to find the balance after each row.
     behind = {paying.asset: (paying.free, paying.locked), settled.received_asset: (settled.free, settled.locked)}
     rows, references = [], _references(report)
     for asset, why, amount in reversed(changes):

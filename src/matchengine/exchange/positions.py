@@ -1,4 +1,4 @@
-"""The arithmetic of positions, which the kernel also uses for its rare work: busts, and changes of tick or lot."""
+"""Position arithmetic, which the kernel also calls for rare operations: busts, and changes of tick size or lot size."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.queries import Position
 from matchengine.exchange.types import MAX_INT64, WHOLE_RATE, Side, Unit
 
-#: Larger sums are not converted to other units.  That leaves room for more trades than there can be.
+#: The largest sum that a conversion to other units may produce.  It leaves headroom for any possible number of trades.
 _MAX_SUM: Final = 2**160 - 1
-#: The unit and the maximum of each field that a change of tick or lot converts.  Fees in assets stay.
+#: The unit and the maximum of each field that a change of tick size or lot size converts.  Fees paid in assets need no
+#: conversion.
 _FIELDS: Final = {
     "bought": (Unit.LOTS, _MAX_SUM),
     "bought_amount": (Unit.AMOUNT, _MAX_SUM),
@@ -41,13 +42,13 @@ def booked(
 def unbooked(
     old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int, base_fee: int
 ) -> Position:
-    """The position without a fill, or unchanged if it cannot contain that fill."""
+    """The position with a fill removed; unchanged if that would make a sum negative."""
     new = booked(old, side, -lots, -notional, -exact_fee, -quote_fee, -base_fee)
     return new if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.exact_fees) >= 0 else old
 
 
 def converted(old: Position, units: Ratios, level: int) -> Position | None:
-    """The position in other ticks and lots; None if one of its numbers has a fraction there, or is too large."""
+    """The position converted to other ticks and lots; None if a value would be fractional or too large."""
     up, down = units
     numbers = {}
     for name, (unit, most) in _FIELDS.items():

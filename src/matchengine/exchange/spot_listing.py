@@ -33,7 +33,10 @@ class SpotListing(msgspec.Struct, frozen=True, gc=False):
         return pack_batch_header(KIND_SPOT_LISTING, 1) + bytes([self.may_relist]) + naming + self.definition
 
     def check(self, instruments: InstrumentTable, assets: AssetTable, books: Books) -> tuple[int, Reason]:
-        """(0, the reason for a refusal or NONE); (its number, DUPLICATE_INSTRUMENT) if it is listed on these terms."""
+        """Validate the listing; returns (0, NONE) or (0, the reason for a refusal).
+
+        If the instrument is already listed on exactly these terms, returns (its number, DUPLICATE_INSTRUMENT).
+        """
         instrument = parse_definition(self.definition, len(instruments) + 1)
         if instrument is None:
             return 0, Reason.INVALID_INSTRUMENT

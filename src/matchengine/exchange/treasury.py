@@ -1,6 +1,6 @@
 """The engine's side of money: it executes the batches of assets, funding, busts and freezes, and checks the totals.
 
-The balances themselves are in the books, which hold and settle within an order.
+The balances themselves are in the books, which place holds and settle fills as part of matching.
 """
 
 from __future__ import annotations
@@ -45,9 +45,9 @@ _UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
     KIND_FREEZE: unpack_freeze,
     KIND_FUNDING_GROUP: unpack_funding_group,
 }
-#: The levels of the kinds that came after ``BALANCES``.
+#: The feature levels of the batch kinds that were added after ``BALANCES``.
 _LEVELS: Final = {KIND_FREEZE: levels.FREEZES, KIND_FUNDING_GROUP: levels.FUNDING_GROUPS}
-#: Balances between two pauses.
+#: The number of balances that are verified per step.
 _BALANCES_PER_STEP: Final = 8192
 
 
@@ -62,7 +62,7 @@ def _instruments_in(kind: int, requests: Any) -> set[int]:
 
 
 class Treasury:
-    """All that is replicated about money, but for the balances."""
+    """All replicated state about money, except for the balances."""
 
     def __init__(self) -> None:
         self.assets = AssetTable()
@@ -80,7 +80,7 @@ class Treasury:
         bookings: Bookings,
         run_ahead: RunAhead,
     ) -> Generator[None, None, list[MoneyOutcome] | None]:
-        """Execute what follows the header of a batch, in pieces; None, and no change, if it is malformed."""
+        """Execute the body of a batch, in steps; returns None, and changes nothing, if it is malformed."""
         if bookings.level < _LEVELS.get(kind, levels.BALANCES):
             return None
         try:
@@ -109,12 +109,12 @@ class Treasury:
         return (yield from execute(requests, bookings))
 
     def freeze(self, level: int) -> Iterator[bytes]:
-        """The present state, as snapshots have it, in chunks that any thread may read."""
+        """Copy the state, and return it in snapshot format, in chunks that any thread may read."""
         freezes = (self.freezes.pack(),) if level >= levels.FREEZES else ()
         return chain(self.assets.freeze(), self.funding.freeze(), (self.busts.pack(),), freezes)
 
     def load(self, level: int, take: Callable[[int], bytes], last_trade_id: int) -> None:
-        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
+        """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         self.assets.load(level, take)
         self.funding.load(take)
         self.busts.load(take, last_trade_id)
@@ -124,8 +124,8 @@ class Treasury:
     def verify(self, instruments: InstrumentTable, books: Books, in_futures: Mapping[int, int]) -> Iterator[None]:
         """Raise ValueError unless the books agree with assets and withdrawals; it yields after each piece of work.
 
-        Each asset is conserved, together with what is ``in_futures`` of it.  Nothing is negative, and exactly the open
-        withdrawals are reserved.
+        Each asset must be conserved, counting the amounts ``in_futures`` wallets.  No balance may be negative, and the
+        reserved amounts must equal the open withdrawals.
         """
         for instrument in instruments.all():
             named = books.assets(instrument.number)
