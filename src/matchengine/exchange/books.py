@@ -1,7 +1,8 @@
-"""The contract between the engine and the books, which the kernel and the reference book both fulfil.
+"""The interface between the engine and the order books, which the kernel and the reference book both implement.
 
-Rules of this file.  After equal calls, both have equal results, byte for byte.  Neither depends on the seed, nor on
-where a step ends.  The engine asks only about instruments that exist, and with numbers that fit their fields.
+Rules of this file.  Given the same calls, both implementations return the same results, byte for byte.  Results depend
+neither on the seed nor on where a step ends.  The engine passes only instruments that exist, and numbers that fit their
+fields.
 """
 
 from __future__ import annotations
@@ -34,14 +35,15 @@ _CHUNK_BYTES: Final = 2**20 - ANSWER_HEADER_BYTES
 
 
 class BatchOutcome(msgspec.Struct, gc=False):
-    """What a batch has caused.  Records come in chunks of at most 1 MiB, none of them empty.
+    """The outputs of a batch.  Records come in non-empty chunks of at most 1 MiB.
 
-    ``answer`` has all reports about the commands; of several chunks, the first one is only the header.  ``notices``
-    has the same form, and is empty unless something has come about by time before the commands.
+    ``answer`` has all reports about the commands; if it has several chunks, the first is only the header.  ``notices``
+    has the same form, and reports time-driven events, such as expiries, that preceded the commands.  It is empty if
+    there were none.
 
-    The others are empty unless the books record.  ``full_reports`` begins with those of the notices.  ``phases`` has
-    (instrument, phase) for each change.  ``sequences`` has (instrument, its sequence before, and now), in the order of
-    the instruments' first reports.
+    The other fields are empty unless the books are recorded.  ``full_reports`` begins with the full reports of the
+    notices.  ``phases`` has (instrument, phase) for each phase change.  ``sequences`` has (instrument, old sequence,
+    new sequence), in the order of the instruments' first reports.
     """
 
     answer: tuple[bytes, ...]
@@ -53,10 +55,10 @@ class BatchOutcome(msgspec.Struct, gc=False):
 
 
 class Clearance(msgspec.Struct, frozen=True, gc=False):
-    """What the clearing house has found about an order or an amendment, whose maximum position it has checked.
+    """The clearing house's pre-trade verdict on an order or amendment, whose position limit it has checked.
 
-    The order trades up to ``worst_price``, and is cancelled with ``reason`` if it would trade further.  If it
-    ``is_unlimited``, no maximum of quantity, notional, open orders or rate holds for it.
+    The order may trade up to ``worst_price``, and is cancelled with ``reason`` if it would trade further.  If
+    ``is_unlimited``, it is exempt from the maximums for quantity, notional, open orders and order rate.
     """
 
     worst_price: int
@@ -65,13 +67,13 @@ class Clearance(msgspec.Struct, frozen=True, gc=False):
 
 
 def in_chunks(records: list[bytes], most_bytes: int) -> tuple[bytes, ...]:
-    """Records of at most ``most_bytes`` each, in chunks as a :class:`BatchOutcome` has them."""
+    """Group records of at most ``most_bytes`` each into the chunks of a :class:`BatchOutcome`."""
     count = max(_CHUNK_BYTES // most_bytes, 1)
     return tuple([b"".join(records[start : start + count]) for start in range(0, len(records), count)])
 
 
 def answer_in_chunks(reports: list[bytes], time: int) -> tuple[bytes, ...]:
-    """The answer with these packed reports, as a :class:`BatchOutcome` has it."""
+    """The answer with these packed reports, chunked for a :class:`BatchOutcome`."""
     header = pack_answer_header(KIND_ORDERS, len(reports), time)
     chunks = in_chunks(reports, REPORT_BYTES)
     if len(chunks) > 1:
@@ -80,45 +82,45 @@ def answer_in_chunks(reports: list[bytes], time: int) -> tuple[bytes, ...]:
 
 
 class FrozenBooks(Protocol):
-    """The books at one moment, as the parts of :mod:`~matchengine.exchange.snapshot` that their level has.
+    """A point-in-time copy of the books, read as sections of a :mod:`~matchengine.exchange.snapshot` at their level.
 
-    Any thread may read them, each once.  A chunk has at most 1 MiB, and is made on demand.
+    Each section can be read once, on any thread.  Chunks have at most 1 MiB, and are produced on demand.
     """
 
     def statistics(self) -> bytes:
-        """The records of that part, without their count."""
+        """The records of the ``statistics`` section, without their count."""
 
     def accounts(self) -> Iterator[bytes]:
-        """From ``sequences`` to ``balances``."""
+        """The sections from ``sequences`` to ``balances``."""
 
     def orders(self) -> Iterator[bytes]:
-        """From ``steps`` to the trailing stops."""
+        """The sections from ``steps`` to the trailing stops."""
 
     def recorded(self) -> Iterator[bytes]:
-        """That part."""
+        """The ``recorded`` section."""
 
 
 class OpenOrders(Protocol):
     """Executes batches, and knows the open orders: the books, or the clearing house in front of them."""
 
     def begin(self, batch: bytes, time: int, index: int) -> None:
-        """Begin with a header and whole command records, at the exchange time and the index of a log entry."""
+        """Start a batch of a header and whole command records, at an exchange time and a log index."""
 
     def step(self, work: int) -> bool:
-        """Go on for as long as the kernel needs for ``work`` commands and fills; whether the batch is done."""
+        """Do as much work as ``work`` commands and fills take in the kernel; returns whether the batch is done."""
 
     def finish(self) -> BatchOutcome:
-        """End a batch that is done."""
+        """End a completed batch, and return its outputs."""
 
     def own_reports(self, reports: bytes, start: int, granted: list[AccountRange] | None) -> bytes:
-        """Those of the last batch's reports, from the byte ``start`` on, that its sender may see.
+        """Filter the last batch's reports, starting at the byte ``start``, down to those that its sender may see.
 
-        A report about another account than its command names is left out in an anonymous instrument, and if the
-        account is not in ``granted``, which is sorted; None stands for all accounts.
+        A report about an account other than its command's is dropped if the instrument is anonymous, or if the account
+        is not in ``granted``.  ``granted`` is sorted; None means all accounts.
         """
 
     def next_end(self) -> int:
-        """When the next order ends, or something else comes about by time, or 0."""
+        """The time of the next expiry, timer or scheduled event, or 0."""
 
     def order_id(self, account: int, cl_ord_id: int) -> int:
         """The id of an account's open order, or 0."""
@@ -127,7 +129,7 @@ class OpenOrders(Protocol):
         """The number of an account's open orders."""
 
     def order_ids(self, account: int) -> list[int]:
-        """Those of all its open orders, in any order."""
+        """The ids of an account's open orders, in any order."""
 
     def order(self, order_id: int, time: int) -> OpenOrder | None:
         """An open order, or None."""
@@ -142,10 +144,10 @@ class OpenOrders(Protocol):
 class Books(OpenOrders, Protocol):
     """The orders, rules and accounts of all instruments, at the feature level ``level``.
 
-    ``seed`` is for hash tables.  ``is_recorded`` says whether outcomes have full reports and book updates.
+    ``seed`` seeds the hash tables.  ``is_recorded`` says whether outcomes include full reports and book updates.
 
-    Between :meth:`begin` and :meth:`finish`, and while a generator is unfinished, nothing else may be called.  After
-    an exception out of a change, which only a failed allocation can cause, the books are of no use.
+    Between :meth:`begin` and :meth:`finish`, and while a generator is unfinished, nothing else may be called.  If a
+    method that changes the state raises, which only a failed allocation can cause, the books are unusable.
     """
 
     def __init__(self, level: int, seed: int, is_recorded: bool) -> None: ...
@@ -153,33 +155,34 @@ class Books(OpenOrders, Protocol):
     # --- batches -----------------------------------------------------------------------------
 
     def add_texts(self, records: bytes) -> bool:
-        """Learn the texts of client ids; False, and no change, if the records are malformed."""
+        """Register text client ids; returns False, and changes nothing, if the records are malformed."""
 
     def has_anonymous(self) -> bool:
         """Whether any instrument is anonymous."""
 
     def begin_cleared(self, batch: bytes, time: int, index: int, clearance: Clearance) -> None:
-        """As :meth:`begin`, for one command in a contract, while nothing is due."""
+        """Like :meth:`begin`, for one cleared command in a contract.  No time-driven event may be due."""
 
     def set_outside_orders(self, account: int, count: int) -> None:
-        """This many orders of a listed account wait elsewhere, and count for its MAX_ORDERS.  Snapshots omit this."""
+        """Count ``count`` orders held outside the books towards a known account's MAX_ORDERS.  Not in snapshots."""
 
     def count_message(self, account: int, time: int) -> int:
-        """Count an order for its account's MAX_RATE; returns TOO_FAST if that is used up, and otherwise 0."""
+        """Count an order against its account's MAX_RATE; returns TOO_FAST if the limit is exhausted, otherwise 0."""
 
     # --- instruments and levels --------------------------------------------------------------
 
     def open_book(self, predecessor: int) -> None:
-        """Add an empty book, whose sequence goes on from that of the instrument ``predecessor``, unless that is 0."""
+        """Add an empty book that continues the sequence numbers of the instrument ``predecessor``, unless that is 0."""
 
     def delist(self, instrument: int) -> None:
-        """Accept nothing more for an instrument without open orders."""
+        """Delist an instrument that has no open orders, so that it accepts no further commands."""
 
     def replace_instrument(self, instrument: int, units: Ratios, time: int) -> Generator[None, None, bool]:
-        """Add a book that takes over all numbers of one without orders in its own units, and delist that one.
+        """Replace an instrument that has no open orders by a new one with another tick size or lot size.
 
-        It yields after each piece of long work, and returns False, without a change, if that is not possible exactly.
-        The new book has no assets.
+        Its rules, limits and positions are converted by ``units``, and the old instrument is delisted.  Yields between
+        pieces of long work.  Returns False, and changes nothing, if an exact conversion is impossible.  The new book
+        has no assets.
         """
 
     def set_recent_trades(self, instrument: int, trades: list[RecentTrade]) -> None:
@@ -189,55 +192,55 @@ class Books(OpenOrders, Protocol):
         """Put a higher feature level in force."""
 
     def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None:
-        """Make the end of the day due for an instrument with a calendar, since a time that has come.
+        """Mark the end of the trading day as due since ``time``, now or earlier, for an instrument with a calendar.
 
-        A batch has to follow at once, because no snapshot holds this.  It ends the day, or closes the instrument,
-        before anything else that is due can trade.
+        A batch has to follow at once, because snapshots do not store this mark.  That batch ends the day, or closes the
+        instrument, before any other due event can cause a trade.
         """
 
     def turn_back(self, time: int, by: int) -> Iterator[None]:
-        """Exchange time has fallen by ``by`` to ``time``: move timers and the ends of auctions, and plan anew.
+        """Exchange time was set back by ``by`` to ``time``: shift timers and auction ends, and reschedule phases.
 
-        Endings of orders stay.  It yields after each piece of long work.
+        Orders keep their expire times.  Yields between pieces of long work.
         """
 
     # --- balances; the engine has checked every change ---------------------------------------
 
     def set_assets(self, instrument: int, assets: InstrumentAssets) -> None:
-        """Settle the trades of an instrument in these assets, and list the fee account."""
+        """Settle the trades of an instrument in these assets, and register the fee account."""
 
     def assets(self, instrument: int) -> InstrumentAssets | None:
-        """Those of an instrument, or None."""
+        """An instrument's base and quote assets and fee settings, or None."""
 
     def balance(self, account: int, asset: int) -> Balance:
-        """What an account has of an asset; zeros if either is not known."""
+        """An account's balance of an asset; zeros if either is unknown."""
 
     def held_assets(self, account: int) -> list[int]:
         """The assets of which an account has anything, free or locked, in any order."""
 
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
-        """(account, asset, free, locked, reserved), in any order; rows of zeros may be among them."""
+        """(account, asset, free, locked, reserved) of every balance, in any order; some rows may be all zeros."""
 
     def post(self, account: int, asset: int, free_change: int, reserved_change: int) -> None:
-        """Change the balance of a listed account; what is reserved for withdrawals is a part of what is locked."""
+        """Change a registered account's balance.  The amount reserved for withdrawals is a part of ``locked``."""
 
     def next_sequence(self, account: int) -> int:
-        """List an account, and count a report to it that the engine writes; the number of that report."""
+        """Allocate an account's next sequence number for a report that the engine writes; registers a new account."""
 
     def lend_order_id(self) -> int:
-        """Count an order that never enters the books, and return its id."""
+        """Allocate an order id for an order that never enters the books."""
 
     def lend_trade_id(self) -> int:
-        """Count a trade outside the books, and return its id."""
+        """Allocate a trade id for a trade made outside the books."""
 
     def account_count(self) -> int:
         """How many accounts count towards MAX_ACCOUNTS."""
 
     def has_room_for(self, account: int) -> bool:
-        """Whether an order of the account would not be rejected with TOO_MANY_ACCOUNTS."""
+        """Whether the account is already registered, or could be without exceeding MAX_ACCOUNTS."""
 
     def has_room_for_all(self, accounts: set[int]) -> bool:
-        """Whether the new ones among these accounts fit into the exchange together."""
+        """Whether all of these accounts could be registered without exceeding MAX_ACCOUNTS."""
 
     def unbook(
         self,
@@ -250,27 +253,27 @@ class Books(OpenOrders, Protocol):
         quote_fee: int,
         base_fee: int,
     ) -> None:
-        """Take a busted fill out of a position, if that exists; see :func:`~.positions.unbooked`."""
+        """Remove a busted fill from the account's position, if it has one; see :func:`~.positions.unbooked`."""
 
     # --- the state as a whole ----------------------------------------------------------------
 
     def freeze(self, time: int) -> FrozenBooks:
-        """A copy; other threads run while it is made."""
+        """Copy the books for a snapshot; other threads can run during the copy."""
 
     def bytes_to_copy(self) -> int:
         """How much memory :meth:`freeze` needs."""
 
     def load_accounts(self, reader: ExchangeSnapshotReader) -> Iterator[None]:
-        """Take in counters, instruments, statistics and what :meth:`FrozenBooks.accounts` has; for new books only.
+        """Load counters, instruments, statistics and the sections of :meth:`FrozenBooks.accounts` into new books.
 
-        It yields after each piece of long work, and raises ValueError for what cannot be.
+        Yields between pieces of long work, and raises ValueError for an invalid snapshot.
         """
 
     def load_orders(self, reader: ExchangeSnapshotReader) -> Iterator[None]:
-        """The same for the rest of the snapshot, which comes behind the grants."""
+        """Like :meth:`load_accounts`, for the sections of :meth:`FrozenBooks.orders` and ``recorded``."""
 
     def check(self) -> None:
-        """Raise AssertionError if the data structures contradict each other, or locked is not holds and reserved."""
+        """Raise AssertionError if the data structures disagree, or if ``locked`` is not holds plus ``reserved``."""
 
     # --- queries -----------------------------------------------------------------------------
 
@@ -278,10 +281,10 @@ class Books(OpenOrders, Protocol):
         """The number of open orders, the last order id and the last trade id."""
 
     def reasons(self) -> dict[int, int]:
-        """How many reports have had each reason but 0, since these books were made."""
+        """The number of reports with each non-zero reason since these books were created."""
 
     def levels(self, instrument: int, side: int, after: int, most: int) -> list[Level]:
-        """The next price levels of a side behind that of the price ``after``; with 0, from the best one on."""
+        """Up to ``most`` price levels of a side, after the price ``after``; 0 starts at the best price."""
 
     def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
         """The displayed quantity and the number of orders at a price."""
@@ -290,10 +293,10 @@ class Books(OpenOrders, Protocol):
         """The displayed orders at a price, from the front of its queue."""
 
     def queue(self, instrument: int, side: int, after: int, most: int) -> bytes:
-        """The next orders of a side behind that with the id ``after``, or from the first one on, as updates ADDED."""
+        """Up to ``most`` orders of a side, as ADDED updates, after the order id ``after``; 0 starts at the front."""
 
     def auction_result(self, instrument: int) -> AuctionResult:
-        """What an auction would do now."""
+        """The indicative price, quantity and imbalance if the book were uncrossed now."""
 
     def has_orders(self, instrument: int) -> bool:
         """Whether any order of an instrument is open."""
@@ -302,7 +305,7 @@ class Books(OpenOrders, Protocol):
         """Whether the book is crossed, or has hidden orders or a stop that the last price has reached."""
 
     def book_sequence(self, instrument: int) -> int:
-        """The number of the last report about an instrument."""
+        """The sequence number of the last report about an instrument."""
 
     def last_price(self, instrument: int) -> int:
         """The price of the last trade, or 0."""
@@ -317,13 +320,13 @@ class Books(OpenOrders, Protocol):
         """The tick table, as (from price, step)."""
 
     def day_statistics(self, instrument: int, time: int) -> DaySummary:
-        """What has traded on the day of ``time``."""
+        """The open, high, low and volume of the trading day that contains ``time``."""
 
     def account_sequence(self, account: int) -> int:
-        """The number of an account's last report, or 0."""
+        """The sequence number of an account's last report, or 0."""
 
     def limit(self, account: int, limit: int) -> int:
-        """The value of a limit that an account has in all instruments, or 0; ORDERS is 0 without MAX_ORDERS."""
+        """The value of an account-wide limit, or 0.  ORDERS is counted only while MAX_ORDERS is set."""
 
     def position_instruments(self, account: int) -> list[int]:
         """The instruments in which an account has a position, in any order."""

@@ -1,4 +1,4 @@
-"""The values that rules and limits can have, for commands and for snapshots alike."""
+"""The valid values of rules and limits, against which both commands and snapshots are checked."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from typing import Final, NamedTuple
 from matchengine.exchange import levels
 from matchengine.exchange.types import A_DAY, MAX_INT64, WHOLE_RATE, Limit, Phase, Rule, Unit
 
-#: Of each limit that holds for all instruments.
+#: The highest value of each account-wide limit.
 HIGHEST_LIMITS: Final[dict[int, int]] = {
     **{limit: MAX_INT64 for limit in Limit if limit < Limit.MAX_ORDER_QUANTITY},
     Limit.BLOCKED: 1,
     Limit.GROUP: 2**32 - 1,
 }
-#: The units of the limits that hold for one instrument.
+#: The units of the per-instrument limits.
 LIMIT_UNITS: Final = {
     Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
     Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
@@ -24,14 +24,14 @@ OWN_RATES: Final[dict[int, Rule]] = {Limit.MAKER_FEE: Rule.MAKER_FEE, Limit.TAKE
 
 
 class RuleValues(NamedTuple):
-    """The unit of a rule's values, the highest value, and the machine level that has added the rule."""
+    """A rule's unit, its highest value, and the feature level that introduced it."""
 
     unit: Unit = Unit.NONE
     highest: int = MAX_INT64
     level: int = 0
 
 
-#: Checks of values and levels, texts and conversions all follow this table.  Only the kernel has checks of its own.
+#: Validation, formatting and unit conversion are all driven by this table.  Only the kernel has its own checks.
 RULES: Final[dict[int, RuleValues]] = {
     Rule.PHASE: RuleValues(),
     Rule.LOW_PRICE: RuleValues(Unit.TICKS),
@@ -75,9 +75,9 @@ RULE_UNITS: Final = {Rule(rule): values.unit for rule, values in RULES.items() i
 
 
 def is_rule_value(rule: int, value: int, level: int) -> bool:
-    """Whether a rule exists at a level, and can have a value there.
+    """Whether a rule exists at a feature level, and the value is valid for it at that level.
 
-    Which fees fit the assets of an instrument is for its books to say.
+    The books check separately whether a fee rate fits the instrument's assets.
     """
     if rule == Rule.PHASE:
         return value in list(Phase) and (value != Phase.DELISTED or level >= levels.RELISTING)

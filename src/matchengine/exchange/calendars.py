@@ -1,10 +1,12 @@
-"""Trading calendars: which instruments follow each of them, and its next instants.
+"""Trading calendars: the instruments that follow each calendar, and its upcoming phase changes ("instants").
 
-Rules of this file.  A definition is a text that nothing here interprets.  The leader turns it into instants and sends
-them through the log, so no replica consults a time zone database.  Between two batches, all instants that are kept lie
-behind the exchange's time.  A calendar never ends a halt.  It begins phases by settings, as an operator would.  From
-SCHEDULED_UNCROSSINGS on, it leaves the end of a day to the books, which have to know of it before they let time pass,
-and a change of a calendar makes no trade.
+Replicas must agree on when a phase begins, but their time zone databases may differ.  So the leader expands a
+calendar's definition into instants and replicates those through the log.
+
+Rules of this file.  A definition is opaque text here.  Between two batches, every stored instant is later than the
+exchange time.  A calendar never ends a halt.  It starts phases by rule changes, as an operator would.  From
+SCHEDULED_UNCROSSINGS on, the books end the trading day themselves, and have to be told before they process other due
+events; and changing a calendar never causes a trade.
 
 ::
 
@@ -36,7 +38,7 @@ from matchengine.util.chunk_reader import ChunkReader
 
 MAX_CALENDARS: Final = 256
 MAX_NAME_BYTES: Final = 32
-#: The event that ends a trading day, and begins no phase.  All other events are phases.
+#: The event that ends a trading day without starting a phase.  Every other event is a phase.
 DAY_END: Final = 255
 #: The phases that a calendar can begin.
 SCHEDULED_PHASES: Final = (Phase.PRE_OPEN, Phase.OPENING_AUCTION, Phase.CONTINUOUS, Phase.CLOSING_AUCTION, Phase.CLOSED)
@@ -50,12 +52,13 @@ _INSTANT: Final = Struct("<qB")
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 
 _Take: TypeAlias = Callable[[int], bytes]
-#: They are made on demand, and each has to be executed before the next.  None stands for a batch without commands.
+#: Lazily produced rule changes; each must be executed before the next is taken.  None asks for an empty batch, in which
+#: the books process due events.
 _Settings: TypeAlias = Iterator["RuleChange | None"]
 
 
 class RuleChange(NamedTuple):
-    """A setting of a rule of an instrument."""
+    """A new value for one rule of an instrument."""
 
     instrument: int
     rule: Rule
@@ -86,15 +89,15 @@ class CalendarContext(NamedTuple):
 
 
 class CalendarAction(IntEnum):
-    """What a batch does; the numbers are part of the layout."""
+    """What a calendar batch does; the numbers are part of the layout."""
 
-    #: Add a calendar, or give it another definition.
+    #: Add a calendar, or replace its definition.
     SET = 1
-    #: Give it later instants, unless its definition has changed since they were computed.
+    #: Give a calendar later instants.  Refused if its definition has changed since they were computed.
     EXTEND = 2
-    #: Let instruments follow it; with an empty name, none.
+    #: Make instruments follow the calendar; an empty name detaches them from their calendar.
     ASSIGN = 3
-    #: Forget one that no instrument follows.
+    #: Remove a calendar that no instrument follows.
     REMOVE = 4
 
 
@@ -106,7 +109,7 @@ class Instant(NamedTuple):
 
 
 class Timetable(msgspec.Struct, frozen=True):
-    """All ``instants`` of a ``definition`` up to the time ``until``; before the first one, ``phase`` holds."""
+    """The ``instants`` of a ``definition`` up to the time ``until``; ``phase`` applies before the first instant."""
 
     definition: str
     phase: int
@@ -120,14 +123,14 @@ class Timetable(msgspec.Struct, frozen=True):
         return self.instants[:at], replace(self, phase=phase, instants=self.instants[at:])
 
     def pack(self, since: int = 0) -> bytes:
-        """Its bytes; ``phase`` has held at ``since``."""
+        """The packed timetable; ``phase`` is the phase at the time ``since``."""
         text = self.definition.encode()
         head = _TIMETABLE.pack(since, self.until, self.phase, len(text), len(self.instants))
         return b"".join((head, text, *(_INSTANT.pack(*each) for each in self.instants)))
 
 
 def pack_change(action: CalendarAction, name: str, instruments: Sequence[int] = (), timetable: bytes = b"") -> bytes:
-    """A batch; ``timetable`` is the result of :meth:`Timetable.pack`."""
+    """The batch that changes a calendar; ``timetable`` is the result of :meth:`Timetable.pack`."""
     header = pack_batch_header(KIND_CALENDAR, len(instruments))
     return b"".join((header, _BYTE.pack(action), _pack_name(name), *map(_NUMBER.pack, instruments), timetable))
 
@@ -138,27 +141,30 @@ def is_name(name: str) -> bool:
 
 
 class Calendars:
-    """``timetables`` has the calendars by name.  ``due`` is the first of all their instants, or NEVER."""
+    """All calendars.  ``timetables`` has them by name, and ``due`` is the time of the earliest instant, or NEVER."""
 
     def __init__(self) -> None:
         self.timetables: dict[str, Timetable] = {}
         self.due = NEVER
-        #: The name of its calendar, by the number of an instrument.
+        #: The name of the calendar that each instrument follows, by instrument number.
         self._followed: dict[int, str] = {}
 
     def instruments(self, name: str) -> list[int]:
-        """Those that follow a calendar, the oldest first."""
+        """The numbers of the instruments that follow a calendar, in ascending order."""
         return sorted(number for number, followed in self._followed.items() if followed == name)
 
     def next_phase(self, instrument: int) -> int:
-        """When its calendar next begins a phase in an instrument, or 0."""
+        """When an instrument's calendar next starts a phase, or 0."""
         instants = self.timetables[self._followed[instrument]].instants if instrument in self._followed else ()
         return next((time for time, event in instants if event != DAY_END), 0)
 
     # --- time ------------------------------------------------------------------------------
 
     def pass_time(self, market: CalendarContext) -> _Settings:
-        """What the instants up to now bring about.  Of several, only one end of a day and the last phase count."""
+        """The rule changes for the instants that have passed.
+
+        If several instants of a calendar have passed, they collapse into one end of day and the latest phase.
+        """
         wanted = {name: self._advance(name, market) for name in sorted(self.timetables)}
         self._note_due()
         if market.is_strict:
@@ -167,7 +173,7 @@ class Calendars:
             yield from _settings(self.instruments(name) if events else (), events, market)
 
     def _advance(self, name: str, market: CalendarContext) -> list[int]:
-        """Drop the instants of a calendar that have passed; returns the events that settings have to bring about."""
+        """Drop a calendar's passed instants; returns the events that still need a rule change."""
         old = self.timetables[name]
         passed, new = old.split(market.time)
         self.timetables[name], events = new, [event for _, event in passed]
@@ -178,14 +184,14 @@ class Calendars:
         has_closed = Phase.CLOSED in events
         for number in self.instruments(name) if ending else ():
             market.books.end_day_at(number, passed[0].time, is_close=has_closed)
-        # Beyond the instants in the log, the phase of now is unknown until the leader has sent more.
+        # The timetable has run out, so the current phase is unknown until the leader extends it.
         if market.time > old.until:
             self.timetables[name] = replace(new, phase=Phase.CLOSED if has_closed else old.phase)
             return []
         return [] if new.phase == Phase.CLOSED else phase
 
     def turn_back(self) -> None:
-        """Forget all instants, which are those of a wrong time; the leader sends the right ones."""
+        """Drop all instants after a clock repair: they were computed for the wrong time.  The leader sends new ones."""
         self.timetables = {name: replace(each, instants=(), until=0) for name, each in self.timetables.items()}
         self._note_due()
 
@@ -195,7 +201,7 @@ class Calendars:
     # --- changes ---------------------------------------------------------------------------
 
     def execute(self, batch: bytes, count: int, market: CalendarContext) -> Reason | Iterable[RuleChange | None]:
-        """The settings that a batch brings about, or the reason of a refusal, which changes nothing."""
+        """Execute a calendar batch; returns its rule changes, or the reason for a refusal, which changes nothing."""
         reader = ChunkReader((batch[BATCH_HEADER_BYTES:],), "batch")
         try:
             action, name = CalendarAction(reader.take(1)[0]), _read_name(reader.take)
@@ -228,10 +234,10 @@ class Calendars:
             return Reason.INVALID_RULE
         new = self.timetables[name] = timetable.split(market.time)[1]
         self._note_due()
-        # A phase that an operator has begun stays until the calendar says something new.
+        # Keep a phase that an operator has set until the calendar's own phase changes.
         if old is not None and (is_same or market.is_strict) and old.phase == new.phase:
             return ()
-        # After a long outage or a repair of time, the opening of today is a scheduled one.
+        # An extension that catches up after a long outage or a clock repair counts as a scheduled opening.
         if action == CalendarAction.EXTEND and new.phase != Phase.CLOSED:
             return _settings(self.instruments(name), [new.phase], market)
         return _adopt(self.instruments(name), new.phase, market)
@@ -264,14 +270,14 @@ class Calendars:
                 yield from _adopt([number], phase, market)
 
     def relist(self, instrument: int, successor: int) -> None:
-        """An instrument is delisted; ``successor`` follows its calendar, unless that is 0."""
+        """Detach a delisted instrument from its calendar, and attach ``successor`` instead, unless that is 0."""
         if (name := self._followed.pop(instrument, "")) and successor:
             self._followed[successor] = name
 
     # --- snapshots -------------------------------------------------------------------------
 
     def pack(self) -> Iterator[bytes]:
-        """The table as it is at the call, in chunks of less than 1 MiB."""
+        """The calendars in snapshot format, copied at the time of the call, in chunks of less than 1 MiB."""
         chunks = [_NUMBER.pack(len(self.timetables))]
         for name, timetable in sorted(self.timetables.items()):
             numbers = self.instruments(name)
@@ -279,7 +285,7 @@ class Calendars:
         return iter(chunks)
 
     def read(self, take: _Take, is_listed: Callable[[int], bool]) -> None:
-        """Fill a new table from the result of :meth:`pack`; ValueError for what cannot be."""
+        """Load the output of :meth:`pack` into an empty table; raises ValueError for invalid data."""
         last = ""
         for _ in range(*_NUMBER.unpack(take(_NUMBER.size))):
             name = _read_name(take)
@@ -294,19 +300,19 @@ class Calendars:
 
 
 def _adopt(instruments: Iterable[int], phase: int, market: CalendarContext) -> _Settings:
-    """Those that bring instruments into the phase of now, after their calendar has changed."""
+    """The rule changes that bring instruments into the current phase after their calendar has changed."""
     if not market.is_strict:
         yield from _settings(instruments, [phase], market, is_passing=False)
     elif phase == Phase.CLOSED:
         for number in instruments:
-            # As a close that is long overdue, which has no uncrossing.
+            # Date the close far in the past: a close that is long overdue does not uncross the book.
             market.books.end_day_at(number, min(market.time, 1), is_close=True)
         yield None
     else:
         for number in instruments:
             if phase != Phase.CONTINUOUS or not market.books.may_trade_at_opening(number):
                 yield from _settings([number], [phase], market)
-            # It collects orders until the next scheduled phase, or until an operator opens it.
+            # Opening could cause trades, so collect orders until the next scheduled phase or an operator's opening.
             elif market.phase_of(number) == Phase.CLOSED:
                 yield RuleChange(number, Rule.PHASE, Phase.PRE_OPEN)
 
@@ -314,7 +320,10 @@ def _adopt(instruments: Iterable[int], phase: int, market: CalendarContext) -> _
 def _settings(
     instruments: Iterable[int], events: Sequence[int], market: CalendarContext, *, is_passing: bool = True
 ) -> _Settings:
-    """Those that bring events about.  The day of a halted instrument ends as well, when its end ``is_passing``."""
+    """The rule changes that apply events to instruments.
+
+    A halted instrument stays halted, but a scheduled close (``is_passing``) still ends its trading day.
+    """
     for number in instruments:
         for event in events:
             phase = market.phase_of(number)
@@ -341,7 +350,7 @@ def _read_numbers(take: _Take, count: int) -> list[int]:
 
 
 def _read_timetable(take: _Take) -> tuple[int, Timetable]:
-    """``since``, and the timetable."""
+    """Read a packed timetable; returns (``since``, the timetable)."""
     since, until, phase, size, count = _TIMETABLE.unpack(take(_TIMETABLE.size))
     definition = take(size).decode()
     instants = tuple(map(Instant._make, _INSTANT.iter_unpack(take(count * _INSTANT.size))))

@@ -1,4 +1,4 @@
-"""What can be asked of the engine about instruments, orders, accounts and money.  Nothing here changes its state."""
+"""The engine's read-only queries about instruments, orders, accounts and money."""
 
 from __future__ import annotations
 
@@ -39,10 +39,10 @@ from matchengine.exchange.types import (
     Side,
 )
 
-#: Price levels or orders that a query asks for at a time: no other thread can run during a call of the kernel.
+#: Price levels or orders fetched per call.  Queries are paged because no other thread runs during a kernel call.
 _PAGE: Final = 8192
 
-#: The first numbers that are too large for an account, and for a client order id.
+#: Exclusive upper bounds of account numbers and client order ids.
 _ACCOUNTS: Final = 2**32
 _IDS: Final = 2**64
 
@@ -82,7 +82,7 @@ class EngineQueries:
         return self._table.find(symbol)
 
     def instrument_before(self, instrument: Instrument) -> Instrument | None:
-        """The delisted instrument that had the same symbol last, or None."""
+        """The previous, delisted instrument with the same symbol, or None."""
         return self._table.before(instrument)
 
     def is_delisted(self, instrument: int) -> bool:
@@ -126,23 +126,23 @@ class EngineQueries:
         return [*filter(None, map(self.order_by_id, order_ids))]
 
     def quantity_ahead(self, order: OpenOrder) -> int | None:
-        """What is displayed before an open order in the queue of its price; None if the order is not displayed."""
+        """The displayed quantity ahead of an open order at its price; None if the order is not displayed."""
         order_ids = self._books.order_ids_at(order.instrument, order.side, order.price) if order.price else []
         if order.order_id not in order_ids:
             return None
         place = order_ids.index(order.order_id)
         if not place:
             return 0
-        # The books list a queue only behind one of its orders, so the rest of it is taken from the total.
+        # The books can only list a queue from a given order onwards, so subtract that tail from the level's total.
         total, _ = self._books.price_level(order.instrument, order.side, order.price)
         rest = self._books.queue(order.instrument, order.side, order_ids[place - 1], len(order_ids) - place)
         shown: list[int] = [quantity for *_, quantity, _trade_id in layout.BOOK_UPDATE.iter_unpack(rest)]
         return total - sum(shown)
 
     def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
-        """The ``most`` orders of a side that trade first, in this order.
+        """Up to ``most`` orders of a side, in price-time priority.
 
-        They are records as :data:`~.layout.BOOK_UPDATE`, which would add them to an empty book, in chunks.
+        The result is chunks of :data:`~.layout.BOOK_UPDATE` records that would add these orders to an empty book.
         """
         self._known(instrument)
         pages, after, update = [], 0, layout.BOOK_UPDATE
@@ -153,16 +153,16 @@ class EngineQueries:
         return tuple(pages)
 
     def quote(self, instrument: int, side: int, quantity: int) -> Quote:
-        """What buying (side 1) or selling (side 2) ``quantity`` lots would cost or bring now.
+        """The cost of buying (side 1), or the proceeds of selling (side 2), ``quantity`` lots against the book now.
 
-        It takes time for each price level that it reaches, and lets other threads run in between.
+        The time taken grows with the number of price levels reached; other threads can run between pages.
         """
         quote = self._quote(instrument, side, quantity, MAX_INT64)
         assert quote is not None
         return quote
 
     def short_quote(self, instrument: int, side: int, quantity: int) -> Quote | None:
-        """As :meth:`quote`, but within a few milliseconds; None if it would reach too many levels for that."""
+        """Like :meth:`quote`, but limited to a few milliseconds; None if the quote spans too many price levels."""
         return self._quote(instrument, side, quantity, _PAGE)
 
     def _quote(self, instrument: int, side: int, quantity: int, most: int) -> Quote | None:
@@ -182,11 +182,11 @@ class EngineQueries:
         return Quote(amount, quantity - missing, not missing)
 
     def auction_result(self, instrument: int) -> AuctionResult:
-        """What an auction would do now; takes time for each order that crosses the book."""
+        """The indicative result if the book were uncrossed now; the time taken grows with the crossing orders."""
         return self._books.auction_result(self._known(instrument))
 
     def book_sequence(self, instrument: int) -> int:
-        """The number of the last report about an instrument.
+        """The sequence number of the last report about an instrument.
 
         From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections, which
         only their sender gets, have no number.
@@ -206,11 +206,11 @@ class EngineQueries:
         return self._books.rule(self._known(instrument), rule)
 
     def price_steps(self, instrument: int) -> list[tuple[int, int]]:
-        """From which prices on which steps hold, in ticks."""
+        """The tick table, as (from price, step), in ticks."""
         return self._books.price_steps(self._known(instrument))
 
     def day_statistics(self, instrument: int) -> DaySummary:
-        """What has traded today."""
+        """The open, high, low and volume of the current trading day."""
         return self._books.day_statistics(self._known(instrument), self._time)
 
     # --- queries about orders and accounts ---------------------------------------------------
@@ -245,7 +245,7 @@ class EngineQueries:
         return unpack_full_report(self.packed_status(order, index))
 
     def packed_status(self, order: OpenOrder, index: int = 0) -> bytes:
-        """The record of :meth:`order_status`."""
+        """The packed form of :meth:`order_status`."""
         return self._orders.order_status(order.order_id, index)
 
     def text_id(self, account: int, number: int) -> str:
@@ -259,15 +259,15 @@ class EngineQueries:
         return self._books.account_count()
 
     def account_sequence(self, account: int) -> int:
-        """The number of the account's last report; 0 if it has had none."""
+        """The sequence number of the account's last report; 0 if it has had none."""
         return self._books.account_sequence(account) if 0 <= account < _ACCOUNTS else 0
 
     def limit(self, account: int, limit: Limit) -> int:
-        """The value of a limit that an account has in all instruments, or 0."""
+        """The value of an account-wide limit, or 0."""
         return self._books.limit(account, limit) if 0 <= account < _ACCOUNTS else 0
 
     def position(self, account: int, instrument: int) -> Position | None:
-        """What the account has traded in an instrument while that was booked, with its limits, or None."""
+        """The account's position and limits in an instrument, or None.  Fills count only while POSITIONS is set."""
         is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
         return self._books.position(account, instrument) if is_known else None
 
@@ -303,19 +303,19 @@ class EngineQueries:
         return self._treasury.assets.find(symbol)
 
     def asset_totals(self) -> dict[int, int]:
-        """What all accounts together have of each asset: deposits less posted withdrawals."""
+        """The total of each asset over all accounts: deposits less posted withdrawals."""
         return dict(self._treasury.assets.totals)
 
     def instrument_assets(self, instrument: int) -> InstrumentAssets | None:
-        """In which assets an instrument is settled, or None; KeyError for an unknown instrument."""
+        """An instrument's settlement assets and fee settings, or None; KeyError for an unknown instrument."""
         return self._books.assets(self._known(instrument))
 
     def balance(self, account: int, asset: int) -> Balance:
-        """What the account has of an asset; zeros if either is not known."""
+        """The account's balance of an asset; zeros if either is unknown."""
         return self._books.balance(account, asset) if 0 <= account < _ACCOUNTS and self.asset(asset) else Balance(0, 0)
 
     def balances(self, account: int) -> dict[int, Balance]:
-        """All of its balances that are not 0, by asset."""
+        """The account's non-zero balances, by asset."""
         assets = self._books.held_assets(account) if 0 <= account < _ACCOUNTS else []
         return {asset: self._books.balance(account, asset) for asset in sorted(assets)}
 
@@ -324,11 +324,11 @@ class EngineQueries:
         return sorted(row for row in self._books.all_balances() if any(row[2:]))
 
     def funding_sources(self) -> dict[str, int]:
-        """The next number of each source that has used one."""
+        """The next expected request number of each known funding source."""
         return dict(self._treasury.funding.next_numbers)
 
     def funding_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
-        """What a repeat of exactly this request would get, if its outcome is remembered."""
+        """The outcome that a retry of exactly this request would get, or None if none is remembered."""
         return self._treasury.funding.first_outcome(request)
 
     def open_withdrawals(self) -> list[FundingRequest]:
@@ -336,7 +336,7 @@ class EngineQueries:
         return self._treasury.funding.open_withdrawals()
 
     def reserved(self, account: int, asset: int) -> int:
-        """What the open withdrawals of an account have locked of an asset."""
+        """The amount of an asset that the account's open withdrawals have locked."""
         return self._treasury.funding.reserved(account, asset)
 
     def is_frozen(self, account: int) -> bool:

@@ -1,10 +1,10 @@
-"""The sessions of gateways with their own clients: who speaks for each of them, and what the next gateway needs.
+"""Replicated state of the sessions between gateways and their clients, so that another gateway can take one over.
 
-Rules of this file.  A gateway claims a session, which gives it a new epoch.  From then on, only changes with that epoch
-are accepted, so no two gateways speak for one client.  No epoch is ever given twice, so a gateway cannot go on with a
-session that was forgotten and claimed again.  A change that stands in a batch of orders names those that
-belong to it.  They are executed if and only if the change is accepted, so the numbers always tell exactly which
-messages were executed.  The exchange does not interpret the numbers.
+Rules of this file.  A gateway claims a session, which gives the session a new epoch.  The epoch is a fencing token:
+only changes that carry it are accepted, so two gateways never act for one client.  Epochs are never reused, so a stale
+gateway cannot continue a session that was removed and claimed again.  A change inside a batch of orders lists the
+orders that belong to it.  They are executed if and only if the change is accepted, so the stored sequence numbers
+always show exactly which messages were executed.  The exchange does not interpret these numbers.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ MAX_NAME_BYTES: Final = 64
 
 #: epoch, then the numbers of :class:`GatewaySession`.
 _SESSION: Final = Struct("<5Q")
-#: With ``began`` and ``cluster``.  They are left out where both are 0: such sessions have the same bytes at all levels.
+#: The long form, with ``began`` and ``cluster``.  If both are 0, the short form is used, so that such a session has the
+#: same bytes at all levels.
 _DATED_SESSION: Final = Struct("<7Q")
-#: Added to the action of a change that has them.
+#: Added to the action of a change whose session is in the long form.
 _DATED: Final = 0x80
 #: action, length of the name; the name follows.
 _HEAD: Final = Struct("<BB")
@@ -49,18 +50,18 @@ class SessionAction(IntEnum):
 
     #: Take the session over from any gateway that has it.  It is created if it does not exist.
     CLAIM = 1
-    #: Set the numbers, if the epoch is still that of the session.
+    #: Store the sequence numbers, if the change carries the session's current epoch.
     STORE = 2
     #: Remove the session.
     FORGET = 3
 
 
 class GatewaySession(NamedTuple):
-    """A session between a gateway and its client.  All is 0 if there is none, and the numbers of a new one are."""
+    """A session between a gateway and its client.  All fields are 0 if there is none; a new one has only an epoch."""
 
-    #: The number of the last claim, among those of all sessions.
+    #: The epoch of the session's latest claim, from a counter that all sessions share.
     epoch: int = 0
-    #: The number of the client's first message that is not in the log.
+    #: The sequence number of the client's first message that is not in the log.
     next_in: int = 0
     #: The gateway has sent no message with this number or a higher one.
     next_out: int = 0
@@ -68,14 +69,14 @@ class GatewaySession(NamedTuple):
     answered: int = 0
     #: How many reports of its account the client has read.
     reported: int = 0
-    #: When the numbers began, in nanoseconds since the epoch; 0 if that is not known.
+    #: When the sequence numbers started, in nanoseconds since 1970; 0 if unknown.
     began: int = 0
-    #: The identity of the cluster in which the numbers were stored.  After a restore, the cluster has another one.
+    #: The id of the cluster in which the numbers were stored.  A restore gives the cluster a new id.
     cluster: int = 0
 
     @property
     def is_dated(self) -> bool:
-        """Whether it says when or where its numbers were used, which needs :data:`SCHEDULED_SESSIONS`."""
+        """Whether ``began`` or ``cluster`` is set, which needs the level :data:`SCHEDULED_SESSIONS`."""
         return bool(self.began or self.cluster)
 
 
@@ -90,7 +91,7 @@ class SessionChange(NamedTuple):
     session: GatewaySession = _NO_SESSION
 
 
-#: A change with the first command record that belongs to it, and their number.
+#: (the first command record that belongs to a change, the number of such records, the change).
 OrderedChange: TypeAlias = tuple[int, int, SessionChange]
 
 
@@ -107,7 +108,7 @@ def read_answer(answer: bytes) -> list[GatewaySession]:
 
 
 def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
-    """What comes after the command records of a batch of kind 7."""
+    """Pack the session changes that follow the command records in a batch of kind 7."""
     parts = [_RECORDS.pack(first, count) + _pack_change(change) for first, count, change in changes]
     return _COUNT.pack(len(parts)) + b"".join(parts)
 
@@ -122,7 +123,7 @@ def _pack(session: GatewaySession, *, is_dated: bool) -> bytes:
 
 
 def _form_of(action: int, level: int) -> Struct:
-    """The form of the session in a change; below its level, _DATED makes an action that does not exist."""
+    """The layout of the session in a change.  Below SCHEDULED_SESSIONS, the _DATED bit makes the action invalid."""
     return _DATED_SESSION if action & _DATED and level >= SCHEDULED_SESSIONS else _SESSION
 
 
@@ -143,7 +144,7 @@ class GatewaySessions:
         return dict(sorted(self._sessions.items()))
 
     def execute(self, batch: bytes, count: int, level: int) -> list[bytes] | None:
-        """Make the changes of a batch of kind 6; returns the records of their sessions, or None if it is malformed."""
+        """Apply the changes in a batch of kind 6; returns the packed sessions, or None if the batch is malformed."""
         try:
             changes, end = _read_changes(batch, BATCH_HEADER_BYTES, count, level)
         except ValueError:
@@ -155,7 +156,7 @@ class GatewaySessions:
         return [_pack(session, is_dated=is_dated) for session in sessions]
 
     def _change(self, change: SessionChange) -> GatewaySession:
-        """Make a change, if it is accepted; returns the session as it is then."""
+        """Apply a change if it is accepted, and return the resulting session."""
         if change.action == SessionAction.FORGET:
             self._sessions.pop(change.name, None)
         elif change.action == SessionAction.CLAIM:
@@ -165,13 +166,13 @@ class GatewaySessions:
         return self._sessions.get(change.name, _NO_SESSION)
 
     def _claim(self, name: str) -> None:
-        # The limit is for new sessions.  One that exists can always be taken over.
+        # The limit applies only to new sessions: an existing session can always be taken over.
         if name in self._sessions or len(self._sessions) < MAX_GATEWAY_SESSIONS:
             self.last_epoch += 1
             self._sessions[name] = self._sessions.get(name, _NO_SESSION)._replace(epoch=self.last_epoch)
 
     def _store(self, change: SessionChange) -> bool:
-        """Whether the numbers are accepted."""
+        """Store the numbers if the change has the session's current epoch; returns whether they were stored."""
         session = self._sessions.get(change.name)
         if session is None or session.epoch != change.session.epoch:
             return False
@@ -179,9 +180,9 @@ class GatewaySessions:
         return True
 
     def screened(self, records: bytes, changes: Iterable[OrderedChange]) -> bytes:
-        """Make the changes that stand in a batch of orders; returns its command records.
+        """Apply the session changes in a batch of orders, and return the batch's command records.
 
-        Those of refused changes have ACCOUNT_NOT_GRANTED as ``invalid``.
+        The commands that belong to a refused change are marked for rejection with ACCOUNT_NOT_GRANTED.
         """
         refused = [(first, count) for first, count, change in changes if not self._store(change)]
         if not refused:
@@ -194,13 +195,13 @@ class GatewaySessions:
     # --- snapshots -------------------------------------------------------------------------
 
     def pack(self) -> bytes:
-        """All sessions, as snapshots have them."""
+        """All sessions, in snapshot format."""
         changes = [SessionChange(SessionAction.STORE, *each) for each in sorted(self._sessions.items())]
         return _TABLE.pack(self.last_epoch, len(changes)) + b"".join(map(_pack_change, changes))
 
 
 def read_sessions(take: Callable[[int], bytes], level: int) -> GatewaySessions:
-    """Those that :meth:`GatewaySessions.pack` has written; ``take(n)`` reads n bytes.  ValueError for others."""
+    """Read the output of :meth:`GatewaySessions.pack`; ``take(n)`` reads n bytes.  ValueError for invalid data."""
     found: dict[str, GatewaySession] = {}
     last_epoch, count = _TABLE.unpack(take(_TABLE.size))
     if count > MAX_GATEWAY_SESSIONS or last_epoch > MAX_INT64:
@@ -213,7 +214,7 @@ def read_sessions(take: Callable[[int], bytes], level: int) -> GatewaySessions:
             change, _ = _read_change(data, 0, level)
         except ValueError as cause:
             raise ValueError(f"snapshot: a session of a gateway: {cause}") from cause
-        # Equal states have equal bytes, so there is one order in which sessions can stand.
+        # Equal states must have equal bytes, so the sessions have to be sorted by name.
         if change.name <= last or change.action != SessionAction.STORE or not 0 < change.session.epoch <= last_epoch:
             raise ValueError(f"snapshot: the gateway's session {change.name} is out of place or has no valid epoch")
         found[change.name] = change.session
@@ -222,13 +223,13 @@ def read_sessions(take: Callable[[int], bytes], level: int) -> GatewaySessions:
 
 
 def _read_change(data: bytes, at: int, level: int) -> tuple[SessionChange, int]:
-    """The change at a place, and the place after it; ValueError if there is none."""
+    """Read the change at the offset ``at``; returns it and its end offset.  ValueError if it is malformed."""
     if len(data) - at < _HEAD.size:
         raise ValueError("it is cut off")
     action, length = _HEAD.unpack_from(data, at)
     start, form = at + _HEAD.size, _form_of(action, level)
     end = start + length + form.size
-    # This decodes any bytes.  Those that are not ASCII are refused below.
+    # Latin-1 decodes any bytes.  Names that are not ASCII are refused below.
     name = data[start : start + length].decode("latin-1")
     if end > len(data) or not is_session_name(name):
         raise ValueError("it is cut off, or has no valid name")
@@ -237,7 +238,7 @@ def _read_change(data: bytes, at: int, level: int) -> tuple[SessionChange, int]:
 
 
 def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[SessionChange], int]:
-    """This many changes, and the place after them; ValueError if there are fewer."""
+    """Read ``count`` changes; returns them and their end offset.  ValueError if any is missing or malformed."""
     changes: list[SessionChange] = []
     for _ in range(count):
         change, at = _read_change(data, at, level)
@@ -246,7 +247,7 @@ def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[Se
 
 
 def split_session_orders(batch: bytes, count: int, level: int) -> tuple[bytes, list[OrderedChange], bytes]:
-    """The ``count`` command records of a batch of kind 7, the changes after them, and the texts after those.
+    """Split a batch of kind 7 into its ``count`` command records, its session changes and its text client ids.
 
     Raises ValueError for a malformed batch.
     """

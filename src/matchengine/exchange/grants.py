@@ -1,9 +1,9 @@
 """Which accounts a trader may act for.
 
-Rules of this file. The grants are replicated, so every node refuses the same commands, from the entry of a revocation
-on.  A trader is known by the client name of its session; with certificates, that begins with the identity that opened
-it (``docs/guides/security.md``).  Other clients may act for every account.  A command that a gateway sends for a trader
-needs the grants of both, so naming a trader never allows more.
+Rules of this file.  The grants are replicated, so every node refuses the same commands, starting at the log entry of a
+revocation.  A trader is identified by its session's client name; with certificates, that name begins with the identity
+that opened the session (``docs/guides/security.md``).  Clients that are not traders may act for every account.  A
+command that a gateway sends for a trader needs the grants of both, so naming a trader never widens access.
 """
 
 from __future__ import annotations
@@ -40,26 +40,26 @@ from matchengine.exchange.types import CommandType, Reason
 #: The first and the last account.
 AccountRange: TypeAlias = tuple[int, int]
 
-#: How the client names of traders begin; the trader's name follows, up to a slash.
+#: The prefix of a trader's client name; the trader's name follows, up to a slash.
 TRADER: Final = "trader "
 MAX_TRADER_BYTES: Final = 32
 LAST_ACCOUNT: Final = 2**32 - 1
-#: The ranges of all traders together, so that one message can list them.  Revocations may split ranges beyond that,
-#: because an operator has to be able to take an account away: below level 3 up to the second number, from then on
-#: without a limit.
+#: Maximum number of ranges over all traders, so that one message can list them.  A revocation can split a range, and an
+#: operator must always be able to revoke an account.  So revocations may exceed this limit: up to MAX_SPLIT_RANGES
+#: below level 3, and without bound from level 3 on.
 MAX_RANGES: Final = 16_384
 MAX_SPLIT_RANGES: Final = 2 * MAX_RANGES
 
 #: 1 to grant, 0 to revoke; the length of the trader's name, which follows.
 _HEAD: Final = Struct("<BB")
-#: The number of command records that are for one trader; the length of its name, which follows.
+#: A trader's share of a batch: the number of its command records, and the length of its name, which follows.
 _SHARE: Final = Struct("<HB")
-#: The pattern of such a share, with two groups: the number of its records, and its name after the length.  It is
-#: compiled at its first use, because that takes milliseconds.
+#: A regular expression for one share.  Group 1 is the number of records, and group 2 the name with its length byte.  It
+#: is compiled on first use, because that takes milliseconds.
 _ANY_SHARE: Final = b"(?s)(..)(%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
-#: Of the pairs of trader and account that are known to be granted.
+#: Size limit of the cache of (trader, account) pairs that are known to be granted.
 _MAX_REMEMBERED: Final = 65_536
-#: How such a batch begins: version, kind and the reserved bytes.
+#: The first bytes of a batch of kind 8, which a gateway sends for traders: version, kind and the reserved bytes.
 _FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))
 _RANGE: Final = Struct("<II")
 _COUNT: Final = Struct("<I")
@@ -72,7 +72,7 @@ def pack_grants(trader: str, ranges: Iterable[AccountRange], *, is_grant: bool) 
 
 
 def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bool] | None:
-    """The arguments of :func:`pack_grants` for a batch with ``count`` ranges; None if it is malformed."""
+    """The inverse of :func:`pack_grants` for a batch with ``count`` ranges; None if it is malformed."""
     names = BATCH_HEADER_BYTES + _HEAD.size
     if len(batch) < names:
         return None
@@ -85,27 +85,31 @@ def unpack_grants(batch: bytes, count: int) -> tuple[str, list[AccountRange], bo
 
 
 def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
-    """The batch that says for whom ``orders`` are: each trader, or ``""``, with the number of its next records."""
+    """Wrap ``orders`` in a batch that attributes them to traders.
+
+    Each share is a trader, or ``""`` for none, and the number of consecutive records that belong to it.
+    """
     parts = [pack_batch_header(KIND_TRADERS, len(shares))]
     for trader, count in shares:
-        # A name that is too long stays so, and has no grants.  To refuse it would fail the commands of others, too.
+        # An overlong name is cut to one byte too many, so that it matches no grant.  Raising an error instead would
+        # also fail the other traders' commands.
         name = trader.encode()[: MAX_TRADER_BYTES + 1]
         parts += _SHARE.pack(count, len(name)), name
     return b"".join((*parts, orders))
 
 
 def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
-    """The arguments of :func:`pack_traders`; ValueError if the batch is malformed."""
+    """The inverse of :func:`pack_traders`; ValueError if the batch is malformed."""
     traders, counts, orders = _trader_columns(batch)
     return list(zip(traders, counts, strict=True)), orders
 
 
 def _trader_columns(batch: bytes) -> tuple[list[str], Sequence[int], bytes]:
-    """The traders, the numbers of their records, and the orders.  Python takes no step for a trader."""
+    """The traders, their record counts and the inner batch, parsed without a Python loop over the traders."""
     count = batch_header(batch).count
     shares = list(islice(re.compile(_ANY_SHARE).finditer(batch, BATCH_HEADER_BYTES), count))
     end = shares[-1].end() if shares else BATCH_HEADER_BYTES
-    # The search skips a share whose name is cut off.
+    # ``finditer`` silently skips a truncated share, so check that the matches are contiguous.
     if len(shares) < count or BATCH_HEADER_BYTES + sum(map(len, map(itemgetter(0), shares))) != end:
         raise ValueError("the traders are cut off")
     counts = unpack(f"<{count}H", b"".join(map(itemgetter(1), shares)))
@@ -131,15 +135,15 @@ def first_account(batch: bytes) -> int | None:
 
 
 class Grants:
-    """The accounts of each trader, as ranges in rising order that do not touch."""
+    """The accounts granted to each trader, as sorted ranges that neither overlap nor touch."""
 
     def __init__(self) -> None:
         self._ranges: dict[str, list[AccountRange]] = {}
-        #: How many ranges there are.
+        #: The number of ranges over all traders.
         self._size = 0
-        #: Another object after each change, for those who keep something open for a trader.
+        #: Replaced on every change, so that holders of a trader's open stream know when to check its grants again.
         self.edition = object()
-        #: Pairs of trader and account that :meth:`covers` has confirmed since the last change; "" is no trader.
+        #: Cache of the (trader, account) pairs confirmed since the last change; "" means no trader.
         self._confirmed: set[tuple[str, int]] = set()
 
     def all(self) -> dict[str, list[AccountRange]]:
@@ -163,34 +167,34 @@ class Grants:
         return at > 0 and last <= ranges[at - 1][1]
 
     def execute(self, batch: bytes, count: int, level: int, *, is_restored: bool = False) -> Reason:
-        """Grant or revoke ``count`` ranges; the reason of a refusal, which changes nothing, or NONE."""
+        """Grant or revoke ``count`` ranges; returns NONE, or the reason for a refusal, which changes nothing."""
         found = unpack_grants(batch, count)
         if found is None:
             return Reason.MALFORMED_BATCH
         trader, named, is_grant = found
         before = self._ranges.get(trader, [])
-        # To revoke accounts is to add them to those that the trader does not have.
+        # A revocation is a union on the complement of the trader's ranges.
         after = _joined(before + named) if is_grant else _others(_joined(_others(before) + named))
         size = self._size + len(after) - len(before)
         most = MAX_RANGES if is_grant and not is_restored else MAX_SPLIT_RANGES
         is_limited = level < UNLIMITED_REVOCATIONS or (is_grant and not is_restored)
-        # A change that makes no more ranges is accepted even above the limit.
+        # A change that does not increase the number of ranges is accepted even above the limit.
         if is_limited and size > max(self._size, most):
             return Reason.TOO_MANY_GRANTS
         self._ranges[trader], self._size, self.edition = after, size, object()
         self._confirmed.clear()
         if not after:
-            # Equal grants have equal bytes in snapshots, so a trader without accounts leaves no trace.
+            # Equal grants must have equal bytes in snapshots, so a trader without accounts is removed entirely.
             del self._ranges[trader]
         return Reason.NONE
 
     # --- commands --------------------------------------------------------------------------
 
     def screened(self, batch: bytes, client: str, level: int) -> bytes:
-        """The batch as the exchange has to execute it for ``client``, without the traders of a gateway.
+        """The batch to execute for ``client``, with grants enforced and a gateway's list of traders stripped off.
 
-        Commands for accounts that are not granted have ACCOUNT_NOT_GRANTED as ``invalid``.  What the client may not
-        send at all is empty, which is malformed.
+        Commands for accounts that are not granted are marked for rejection with ACCOUNT_NOT_GRANTED.  A batch that the
+        client may not send at all becomes b"", which the engine rejects as malformed.
         """
         if level >= EVERY_ROUTE_LEVEL and batch.startswith(_FOR_TRADERS):
             batch = self._screened_for_traders(batch)
@@ -217,7 +221,7 @@ class Grants:
         return orders
 
     def _are_all_granted(self, traders: Sequence[str], counts: Sequence[int], orders: bytes) -> bool:
-        """Whether each command's account is granted to its trader.  Python takes steps only for new pairs."""
+        """Whether each command's account is granted to its trader.  Only uncached pairs are checked one by one."""
         whole_records = min(sum(counts), (len(orders) - BATCH_HEADER_BYTES) // COMMAND_BYTES)
         records = orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + whole_records * COMMAND_BYTES]
         trader_of_each = chain.from_iterable(map(repeat, traders, counts))
@@ -233,7 +237,7 @@ class Grants:
     def _screened_records(self, batch: bytes, trader: str, first: int, count: int) -> bytes:
         start = BATCH_HEADER_BYTES + first * COMMAND_BYTES
         end = start + count * COMMAND_BYTES
-        # It is malformed, and the exchange answers so.
+        # The batch is truncated, and the engine will reject it as malformed.
         if len(batch) < end:
             return batch
         accounts = command_accounts(batch[start:end])
@@ -248,10 +252,10 @@ class Grants:
         return bytes(marked)
 
     def visible_to(self, batch: bytes, client: str, level: int) -> list[AccountRange] | None:
-        """The accounts of which an answer may have reports, beside the one that each command names; None for all."""
+        """The accounts whose reports the sender may see, besides each command's own account; None for all."""
         if level < EVERY_ROUTE_LEVEL:
             return None
-        # A gateway's answer is for its clients, whatever the gateway itself may know.
+        # A gateway passes the answer on to its clients, so its own wider access does not count.
         if batch.startswith(_FOR_TRADERS):
             return []
         return self._ranges.get(_trader(client), []) if client.startswith(TRADER) else None
@@ -259,7 +263,7 @@ class Grants:
     # --- snapshots -------------------------------------------------------------------------
 
     def pack(self) -> bytes:
-        """All grants, as snapshots have them."""
+        """All grants, in snapshot format."""
         parts = [_COUNT.pack(len(self._ranges))]
         for trader, ranges in sorted(self._ranges.items()):
             name = trader.encode()
@@ -273,7 +277,7 @@ class Grants:
 
 
 def read_grants(take: Callable[[int], bytes], level: int) -> Grants:
-    """Those that :meth:`Grants.pack` has written at a level; ``take(n)`` reads n bytes.  ValueError for others."""
+    """Read the output of :meth:`Grants.pack`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
     grants = Grants()
     (traders,) = _COUNT.unpack(take(_COUNT.size))
     for _ in range(traders):
@@ -289,7 +293,7 @@ def read_grants(take: Callable[[int], bytes], level: int) -> Grants:
 
 
 def is_within(ranges: list[AccountRange] | None, account: int) -> bool:
-    """Whether sorted ranges have an account; None stands for all accounts."""
+    """Whether an account lies in one of the sorted ranges; None means all accounts."""
     if ranges is None:
         return True
     at = bisect_right(ranges, (account, LAST_ACCOUNT))
@@ -305,7 +309,7 @@ def _is_name(name: bytes) -> bool:
 
 
 def _joined(ranges: Iterable[AccountRange]) -> list[AccountRange]:
-    """The same accounts, in rising order and as few ranges as possible."""
+    """Sort the ranges, and merge those that overlap or touch."""
     joined: list[AccountRange] = []
     for first, last in sorted(ranges):
         if joined and first <= joined[-1][1] + 1:
@@ -316,13 +320,13 @@ def _joined(ranges: Iterable[AccountRange]) -> list[AccountRange]:
 
 
 def _others(ranges: list[AccountRange]) -> list[AccountRange]:
-    """All accounts that are not in ``ranges``, which are joined."""
+    """The complement of ``ranges``, which must be sorted and merged."""
     lasts, firsts = [-1, *(last for _, last in ranges)], [*(first for first, _ in ranges), LAST_ACCOUNT + 1]
     return [(last + 1, first - 1) for last, first in zip(lasts, firsts, strict=True) if last + 1 < first]
 
 
 def account_range(text: str) -> AccountRange | None:
-    """The first and the last account of ``7`` or ``100-199``; None for another text."""
+    """Parse ``7`` or ``100-199`` into the first and the last account; None for any other text."""
     parts = text.split("-")
     is_valid = all(part.isascii() and part.isdigit() and len(part) <= 10 and int(part) < 2**32 for part in parts)
     return (int(parts[0]), int(parts[-1])) if is_valid and len(parts) <= 2 else None

@@ -1,4 +1,4 @@
-"""Instruments: what can be traded, with the steps of price and quantity."""
+"""Instruments: their symbols, tick sizes and lot sizes, and the table that numbers them."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from matchengine.exchange.types import MAX_INT64, Listing, Reason, Unit
 
 _FIRST_SYMBOL_CHARACTER = 0x21
 _LAST_SYMBOL_CHARACTER = 0x7E
-#: Where a definition has its :class:`Listing`.
+#: The offset of the :class:`Listing` byte in a definition.
 _LISTING = 3
 _MAX_EARLIER_INSTRUMENTS: Final = 4096
 
-#: By :class:`Unit`: what a number is multiplied by, and divided by, to be told in the units of another instrument.
+#: (multipliers, divisors), each indexed by :class:`Unit`, that convert a value into another instrument's units.
 Ratios: TypeAlias = tuple[list[int], list[int]]
 
 
@@ -52,7 +52,7 @@ def max_instruments(level: int) -> int:
 
 
 def nearest(value: int, units: Ratios, unit: Unit) -> int:
-    """The nearest possible number in other units; only 0 becomes 0."""
+    """Convert a value to other units, rounded to the nearest and clamped to 64 bits; only 0 becomes 0."""
     if not value:
         return 0
     multipliers, divisors = units
@@ -61,7 +61,7 @@ def nearest(value: int, units: Ratios, unit: Unit) -> int:
 
 
 def ratios(old: Instrument, new: Instrument) -> Ratios:
-    """How numbers of ticks and lots of one instrument become those of another one."""
+    """The ratios that convert ticks, lots and notionals of the instrument ``old`` into the units of ``new``."""
     tick = _reduced(old.tick_size * 10**new.price_decimals, new.tick_size * 10**old.price_decimals)
     lot = _reduced(old.lot_size * 10**new.quantity_decimals, new.lot_size * 10**old.quantity_decimals)
     by_unit = {Unit.NONE: (1, 1), Unit.TICKS: tick, Unit.LOTS: lot, Unit.AMOUNT: (tick[0] * lot[0], tick[1] * lot[1])}
@@ -74,7 +74,7 @@ def _reduced(up: int, down: int) -> tuple[int, int]:
 
 
 def split_listing(definition: bytes) -> tuple[int, bytes]:
-    """What a definition does, as from level 3 on, and the rest of it as one that adds an instrument."""
+    """Split a definition into its :class:`Listing` action and the same definition with the action ADD."""
     return definition[_LISTING], definition[:_LISTING] + bytes([Listing.ADD]) + definition[_LISTING + 1 :]
 
 
@@ -103,7 +103,7 @@ def parse_definition(body: bytes, number: int) -> Instrument | None:
 
 
 class InstrumentTable:
-    """All instruments in the order of their numbers.  None is ever removed, so numbers stay valid.
+    """All instruments in the order of their numbers.  Instruments are never removed, so numbers stay valid.
 
     From level 3 on, a symbol may be listed again when its instrument has been delisted.
     """
@@ -138,7 +138,7 @@ class InstrumentTable:
         return self._by_symbol.get(symbol)
 
     def before(self, instrument: Instrument) -> Instrument | None:
-        """The latest one before ``instrument`` with its symbol, or None."""
+        """The previous instrument with the same symbol, or None."""
         return self._predecessors.get(instrument.number)
 
     def with_symbol(self, symbol: str) -> list[Instrument]:
@@ -153,7 +153,7 @@ class InstrumentTable:
     def define(self, definition: bytes, level: int, is_delisted: Callable[[int], bool]) -> tuple[int, Reason]:
         """Add an instrument; returns (its number, NONE), or (0, the reason for the rejection).
 
-        ``is_delisted`` tells that of the number of an instrument.
+        ``is_delisted(number)`` says whether an instrument is delisted, in which case its symbol may be reused.
         """
         instrument = parse_definition(definition, len(self._all) + 1)
         if instrument is None:
@@ -168,6 +168,6 @@ class InstrumentTable:
         self._listed[instrument.number] = instrument
         if same is not None:
             self._predecessors[instrument.number] = same
-        # The latest one takes the symbol over.  Delisted ones keep their numbers, under which old reports are read.
+        # The new instrument takes over the symbol.  Delisted ones keep their numbers, which old reports refer to.
         self._by_symbol[instrument.symbol] = instrument
         return instrument.number, Reason.NONE

@@ -159,7 +159,7 @@ class MatchingEngine(EngineQueries):
 
     @property
     def time(self) -> int:
-        """Exchange time: the latest timestamp since the last clock repair, in nanoseconds since the epoch, or 0."""
+        """Exchange time: the highest timestamp since the last clock repair, in nanoseconds since the epoch, or 0."""
         return self._time
 
     @property

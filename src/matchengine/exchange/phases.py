@@ -1,7 +1,7 @@
 """What an instrument accepts in each of its phases.
 
-This table is the rule: the reference book reads it, tests hold the kernel against it, and docs/reference/auctions.md
-shows it.
+This table is the single definition: the reference book reads it, tests check the kernel against it, and
+docs/reference/auctions.md shows it.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from matchengine.exchange.types import OrdType, Phase, TimeInForce
 
 
 class AcceptedOrders(msgspec.Struct, frozen=True):
-    """The order types and times in force of new orders; with no types, orders can only be cancelled or reduced.
+    """The order types and times in force that a phase accepts; with no types, orders can only be cancelled or reduced.
 
-    From level 7 on, ``market_times_in_force`` alone decides about market orders.
+    From level 7 on, ``market_times_in_force`` alone decides whether a market order is accepted.
     """
 
     ord_types: frozenset[OrdType]
@@ -24,12 +24,12 @@ class AcceptedOrders(msgspec.Struct, frozen=True):
     market_times_in_force: frozenset[TimeInForce]
 
 
-#: Below level 7, market orders trade at once or are cancelled, so they cannot be collected.
+#: The order types that can wait for an auction.  Below level 7, a market order trades at once or is cancelled.
 _WAITING: Final = frozenset({OrdType.LIMIT, OrdType.STOP, OrdType.STOP_LIMIT})
 _LASTING: Final = frozenset({TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD})
 _AT_ONCE: Final = _LASTING | {TimeInForce.IOC, TimeInForce.FOK}
 _OPENING: Final = _LASTING | {TimeInForce.AT_THE_OPENING}
-#: Below level 3, orders for the close are accepted only in the closing auction.
+#: Below level 3, at-the-close orders are accepted only in the closing auction.
 _CLOSING: Final = _LASTING | {TimeInForce.AT_THE_CLOSE}
 _NOTHING: Final = AcceptedOrders(frozenset(), frozenset(), frozenset())
 

@@ -15,12 +15,13 @@ Level: TypeAlias = tuple[int, int, int]
 class OpenOrder(msgspec.Struct, frozen=True, gc=False):
     """An open order; ``side`` is a :class:`~matchengine.exchange.types.Side`.
 
-    ``stop_price`` is 0 unless the order waits for it, and ``price`` is 0 for a market order that does.  If the price
-    follows the book, ``price`` is the order's own limit, or 0, and ``peg`` a floating :class:`~.types.Peg`.
+    ``stop_price`` is 0 unless the order is an untriggered stop, and ``price`` is 0 for a stop market order.  For a
+    floating peg, ``peg`` is its :class:`~.types.Peg`, and ``price`` is the order's own limit, or 0.
 
-    A DAY order expires at the end of the trading day, if that is known.  ``trail`` is the distance of a trailing stop,
-    below 0 in hundredths of a percent, and ``activation_price`` is 0 once it follows.  Only orders outside the book
-    keep ``self_trade``.  ``partner`` is an order id.
+    A DAY order's ``expire_time`` is the end of the trading day, if that is known.  ``trail`` is the distance of a
+    trailing stop: ticks if positive, hundredths of a percent if negative.  ``activation_price`` is 0 once the stop has
+    started to trail.  Only orders outside the displayed book keep ``self_trade``.  ``partner`` is the order id of the
+    other OCO leg.
     """
 
     order_id: int
@@ -45,9 +46,10 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
 
 
 class AuctionResult(msgspec.Struct, frozen=True, gc=False):
-    """What an auction would do now; without orders that cross, all is 0.
+    """The indicative result of uncrossing the book now; all fields are 0 if no orders cross.
 
-    ``surplus`` is left over at the price on the side ``surplus_side``.  Quantities may exceed 2^63 - 1.
+    ``surplus`` is the imbalance: the quantity on ``surplus_side`` that stays unmatched at the auction price.
+    Quantities may exceed 2^63 - 1.
     """
 
     price: int
@@ -57,7 +59,7 @@ class AuctionResult(msgspec.Struct, frozen=True, gc=False):
 
 
 class DaySummary(msgspec.Struct, frozen=True, gc=False):
-    """What has traded on this trading day: the first, the highest and the lowest price, and the quantity.
+    """The open, high and low prices and the volume of the current trading day.
 
     All are 0 without a trade.
     """
@@ -71,9 +73,9 @@ class DaySummary(msgspec.Struct, frozen=True, gc=False):
 class Position(msgspec.Struct, frozen=True, gc=False):
     """What an account has bought and sold in an instrument, the fees, and its limits there (0: none).
 
-    Amounts are in ticks times lots.  Sums may exceed 64 bits.  ``fees`` is for fills without assets; ``quote_fees`` is
-    what the others have paid in the quote asset, less rebates, in its units.  ``fees`` is rounded up, by
-    ``fee_rounding`` millionths.
+    Amounts are in ticks times lots, and sums may exceed 64 bits.  ``fees`` totals the fees of fills in an instrument
+    without assets, rounded up by ``fee_rounding`` millionths.  ``quote_fees`` totals the fees paid in the quote asset,
+    less rebates, in that asset's smallest unit.
     """
 
     bought: int
@@ -86,7 +88,8 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_position: int
     quote_fees: int = 0
     fee_rounding: int = 0
-    #: As ``quote_fees``, in the base asset.  They are summed only if the first fill came at the level PROFIT_TOTALS.
+    #: Like ``quote_fees``, in the base asset.  Totalled only if the first fill came at the level PROFIT_TOTALS or
+    #: later.
     base_fees: int = 0
     has_base_fees: bool = False
     #: The account's own rates as they were set, in millionths; None where the instrument's rate applies.
@@ -100,7 +103,7 @@ class Position(msgspec.Struct, frozen=True, gc=False):
 
 
 class Asset(msgspec.Struct, frozen=True, gc=False):
-    """Something that accounts can have; its smallest unit is 10^-decimals."""
+    """An asset that accounts can hold, such as a currency; its smallest unit is 10^-decimals."""
 
     number: int
     symbol: str
@@ -108,7 +111,7 @@ class Asset(msgspec.Struct, frozen=True, gc=False):
 
 
 class Balance(msgspec.Struct, frozen=True, gc=False):
-    """What an account has of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
+    """An account's balance of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
 
     free: int
     locked: int
@@ -118,8 +121,8 @@ class InstrumentAssets(msgspec.Struct, frozen=True, gc=False):
     """The numbers of the assets in which an instrument's trades are settled, and how fees are paid.
 
     A lot is ``base_per_lot`` units of the base asset, and one tick times one lot is ``quote_per_amount`` units of the
-    quote asset.  Fees are taken out of what is received if ``is_fee_received``.  Otherwise they are paid in the quote
-    asset, and a buy holds ``max_fee`` millionths for them.
+    quote asset.  If ``is_fee_received``, each side pays its fee out of the asset that it receives.  Otherwise fees are
+    paid in the quote asset, and a buy order's hold includes ``max_fee`` millionths of its notional to cover them.
     """
 
     base: int
@@ -132,7 +135,7 @@ class InstrumentAssets(msgspec.Struct, frozen=True, gc=False):
 
 
 class Quote(msgspec.Struct, frozen=True, gc=False):
-    """What a quantity would cost or bring now: ``amount`` in ticks times lots, which may exceed 2^63 - 1.
+    """The cost or proceeds of trading a quantity now: ``amount`` is in ticks times lots, and may exceed 2^63 - 1.
 
     ``sufficient`` says whether the book holds the whole quantity.
     """

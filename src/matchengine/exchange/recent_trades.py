@@ -1,6 +1,7 @@
 """The latest trades of each instrument, which the books keep from the level MEDIAN_PRICES on, and their median price.
 
-Anybody can set the last price with one lot.  The median moves only with half of the volume, so rankings use it.
+Anybody can move the last price by trading one lot.  Moving the volume-weighted median takes half of the volume, so
+rankings use the median.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ from matchengine.exchange.instruments import Ratios, nearest
 from matchengine.exchange.types import Unit
 
 MAX_RECENT_TRADES: Final = 100
-#: The id of a placeholder for the trades from below the level.  There is no median until newer trades displace it.
+#: The trade id of a placeholder for trades made below MEDIAN_PRICES.  There is no median until newer trades push it
+#: out.
 UNKNOWN_TRADES: Final = 0
 
 #: The id, the price and the quantity.
@@ -22,7 +24,7 @@ RecentTrade: TypeAlias = tuple[int, int, int]
 
 
 def median_price(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> int:
-    """The median by quantity, or the last price if all trades are busted; 0 if it is unknown."""
+    """The volume-weighted median price, or the last price if all trades are busted; 0 if it is unknown."""
     if not trades:
         return 0
     oldest_id, _, _ = trades[0]
@@ -38,7 +40,7 @@ def median_price(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]
 
 
 def only_median(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> list[RecentTrade]:
-    """What a delisted instrument keeps: one trade at the median price."""
+    """Reduce the trades to one at the median price, which is all that a delisted instrument keeps."""
     median = median_price(trades, is_busted)
     return [(trade_id, price, quantity) for trade_id, price, quantity in trades if price == median][:1]
 
