@@ -72,7 +72,7 @@ def _known(uri: bytes) -> Identity | None:
 
 
 def forwarded_caller(context: CallContext) -> Identity | None:
-    """Like :func:`caller`, behind a proxy that terminates TLS. Only that proxy may be able to reach the server."""
+    """Like :func:`caller`, behind a proxy that terminates TLS. The server must be unreachable for anyone else."""
     uris = [value for key, value in context.invocation_metadata() or () if key == _CALLER_KEY]
     return _known(uris[0].encode()) if len(uris) == 1 and isinstance(uris[0], str) else None
 

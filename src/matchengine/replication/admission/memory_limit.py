@@ -21,7 +21,7 @@ from matchengine.util import system
 
 logger = logging.getLogger(__name__)
 
-#: How often each stage of load shedding polls: a connection's memory is freed only after all its calls have ended.
+#: The number of polls per stage of shedding: a connection's memory is freed only after all its calls have ended.
 _POLLS: Final = 10
 
 

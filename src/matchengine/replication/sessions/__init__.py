@@ -1,10 +1,10 @@
 """Client sessions around any state machine: every command takes effect exactly once.
 
 A client that gets no answer must retry, but its command may already have been executed.  Sessions deduplicate such
-retries, as in section 6.3 of Ongaro's thesis.  A client opens a session through the log and numbers its commands.  The
-session caches each answer until the client acknowledges it, so a retry gets the first answer again, through any leader.
-A command of an unknown or ended session is refused and not executed.  Log entries decide which sessions end, so all
-replicas end the same sessions at the same entry.
+retries, as in section 6.3 of Ongaro's thesis.  A client opens a session through the log and numbers its commands from
+1, without gaps.  The session caches each answer until the client acknowledges it, so a retry gets the first answer
+again, through any leader.  A command of an unknown or ended session is refused and not executed.  Log entries decide
+which sessions end, so all replicas end the same sessions at the same entry.
 """
 
 from matchengine.replication.sessions.bounded import Ending, EndReason

@@ -1,6 +1,6 @@
 """Group commit: one entry that carries the commands of several sessions; from library level 2 on.
 
-An entry for each small command would spend most of its cost on replication, so the leader coalesces commands.
+Every entry has a fixed cost in replication, so the leader coalesces small commands into one entry.
 
 The payload of a COMMANDS envelope has a row for each command, then the commands without gaps (little-endian)::
 

@@ -146,7 +146,7 @@ class SessionMachine:
         self.on_identity: Callable[[], object] = lambda: None
 
     def time_commands(self, timer: StepTimer, costs: CommandCosts) -> None:
-        """End the steps of an entry by ``timer``, and note in ``costs`` how long each command takes."""
+        """Use ``timer`` to cut a slow entry into steps, and record each command's execution time in ``costs``."""
         self._is_step_over = timer.is_over
         self._costs = costs
 

@@ -138,7 +138,7 @@ class SegmentedLog:
         )
 
     def _is_known(self, segments: Sequence[Segment], index: Index, term: Term) -> bool:
-        """Whether the entry at ``index`` has this term.  True for an index that has been compacted away."""
+        """Whether the entry at ``index`` has this term; also true if ``term`` is 0 or the entry was compacted away."""
         for segment in segments:
             if segment.first <= index <= segment.last:
                 return term in (0, next(segment.read(index, index)).term)
