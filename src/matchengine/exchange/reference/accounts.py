@@ -1,4 +1,8 @@
-"""Reserve and settle: what accounts have open, what they have traded, and their limits."""
+"""Reserve and settle: each account's open quantity, positions and risk limits.
+
+Pre-trade checks need an account's exposure without a scan of its orders, so the totals are kept here as orders open,
+fill and end.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ NO_POSITION: Final = Position(
     max_order_amount=0,
     max_position=0,
 )
-#: The limits that hold in one instrument, and their fields of a position.
+#: The per-instrument limits, each with the field of a Position that stores it.
 INSTRUMENT_LIMITS: Final[dict[int, str]] = {
     Limit.MAX_ORDER_QUANTITY: "max_order_quantity",
     Limit.MAX_ORDER_AMOUNT: "max_order_amount",
@@ -38,36 +42,36 @@ _SECOND_NS: Final = 10**9
 
 
 class Booking(msgspec.Struct, gc=False):
-    """A fill that went into a position."""
+    """The result of booking a fill to a position."""
 
-    #: In millionths of a tick times a lot.
+    #: The unrounded fee, in millionths of a unit of notional (one tick times one lot).
     exact_fee: int
-    #: What the account has bought less what it has sold, with this fill.
+    #: The net position after this fill: lots bought minus lots sold.
     position: int
 
 
 class Accounts:
-    """The sequences, limits, positions and timers of all accounts, by the accounts' numbers."""
+    """The sequence numbers, limits, positions and cancel timers of all accounts, by account number."""
 
     def __init__(self) -> None:
-        #: The number of the last report, in the order in which accounts were admitted.
+        #: The sequence number of each account's last report.  The accounts are in order of admission.
         self.sequences: dict[int, int] = {}
         #: The accounts that were admitted beyond MAX_ACCOUNTS.
         self.excess: set[int] = set()
-        #: The limits that hold in all instruments, by account and limit.
+        #: The account-wide limits, by account and limit.
         self.limits: dict[tuple[int, int], int] = {}
         #: The positions with a limit or a settled fill, by account and instrument, the oldest first.
         self.positions: dict[tuple[int, int], Position] = {}
-        #: The accounts whose orders are all cancelled at a time, by that time.
+        #: The accounts that have a cancel-all timer (a dead man's switch), by the time at which it fires.
         self.timers: Queues[int] = Queues()
         self._timer_of: dict[int, int] = {}
         #: How many orders of each account wait in the clearing house.
         self.outside_orders: dict[int, int] = {}
-        #: The open quantity, by account, instrument and side.
+        #: The total open quantity of the orders, by account, instrument and side.
         self.reserved: dict[tuple[int, int, int], int] = {}
 
     def admit(self, account: int) -> None:
-        """Let an account be part of the state."""
+        """Register an account, unless it is known already."""
         if account not in self.sequences:
             if len(self.sequences) >= MAX_ACCOUNTS:
                 self.excess.add(account)
@@ -85,7 +89,7 @@ class Accounts:
         return not new or len(self.sequences) + new <= MAX_ACCOUNTS
 
     def next_sequence(self, account: int) -> int:
-        """Count a report of an account."""
+        """Advance an account's report sequence number, and return the new number."""
         self.admit(account)
         self.sequences[account] += 1
         return self.sequences[account]
@@ -106,15 +110,15 @@ class Accounts:
     # --- limits ----------------------------------------------------------------------------
 
     def limit(self, account: int, limit: int) -> int:
-        """The value of a limit that holds in all instruments, or 0."""
+        """The value of an account-wide limit, or 0 if it is not set."""
         return self.limits.get((account, limit), 0)
 
     def position(self, account: int, instrument: int) -> Position:
-        """What an account has traded in an instrument, with its limits there."""
+        """An account's position and limits in an instrument."""
         return self.positions.get((account, instrument), NO_POSITION)
 
     def set_limit(self, account: int, instrument: int, limit: int, value: int) -> None:
-        """Set a limit in an instrument, or in all (0)."""
+        """Set a limit for one instrument, or for the whole account if ``instrument`` is 0."""
         self.admit(account)
         if instrument:
             changes = {INSTRUMENT_LIMITS[limit]: None if value == NO_OWN_RATE else value}
@@ -123,14 +127,14 @@ class Accounts:
             self.limits[account, limit] = value
 
     def have_one_owner(self, account: int, other: int) -> bool:
-        """Whether self-trade prevention keeps the orders of two accounts apart."""
+        """Whether two accounts count as one owner for self-trade prevention."""
         if account == other:
             return True
         group = self.limit(account, Limit.GROUP)
         return group > 0 and group == self.limit(other, Limit.GROUP)
 
     def count_message(self, account: int, time: int) -> Reason:
-        """Count a new order or a change, unless the account has sent too many within this second."""
+        """Count a new order or an amendment against the rate limit; TOO_FAST if this second's quota is used up."""
         if not self.limit(account, Limit.MAX_RATE):
             return NO_REASON
         if self.has_used_up_rate(account, time):
@@ -143,14 +147,14 @@ class Accounts:
         return NO_REASON
 
     def has_used_up_rate(self, account: int, time: int) -> bool:
-        """Whether the account has sent as many new orders and changes as it may within this second."""
+        """Whether the account has used up this second's quota of new orders and amendments."""
         is_this_second = self.limit(account, Limit.SECOND) == time // _SECOND_NS
         return is_this_second and 0 < self.limit(account, Limit.MAX_RATE) <= self.limit(account, Limit.RATE)
 
     # --- reserve ---------------------------------------------------------------------------
 
     def reserve(self, order: Order, quantity: int) -> None:
-        """Add a quantity, which may be negative, to what the order's account has open."""
+        """Add a quantity, which may be negative, to the account's open quantity in the order's instrument and side."""
         place = order.account, order.instrument, order.side
         total = self.reserved.get(place, 0) + quantity
         if total:
@@ -163,7 +167,7 @@ class Accounts:
     def settle(
         self, order: Order, price: int, quantity: int, exact_fee: int, quote_fee: int, base_fee: int, level: int
     ) -> Booking | None:
-        """Book a fill in its account's position; None for an account that has no room for one."""
+        """Book a fill to its account's position; None for an account beyond MAX_ACCOUNTS, which has no positions."""
         self.admit(order.account)
         if order.account in self.excess:
             return None

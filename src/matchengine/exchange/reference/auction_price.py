@@ -1,4 +1,8 @@
-"""The price of an auction, by its definition: try all prices, and apply four rules."""
+"""The uncrossing price of an auction.
+
+A call auction leaves the book crossed, and all its trades must take place at one price.  This module builds the
+cumulative demand and supply curves, and compares the candidate prices by the four rules of :func:`auction_result`.
+"""
 
 from __future__ import annotations
 
@@ -20,26 +24,27 @@ _NO_AUCTION: Final = AuctionResult(price=0, quantity=0, surplus=0, surplus_side=
 
 
 class Allowance(NamedTuple):
-    """The lots that a waiting market buy may have at some price."""
+    """A waiting market buy, and the lots that its funds and its maximum notional allow at a given price."""
 
     order: Order
     lots: int
 
 
 class _Outcome(NamedTuple):
-    """What an auction would do at some price."""
+    """The executable volume and the imbalance of an auction at a given price."""
 
     volume: int
-    #: What buyers have left over; below 0, what sellers have.
+    #: Demand minus supply: positive for a buy surplus, negative for a sell surplus.
     surplus: int
 
 
 def auction_result(state: State, book: OrderBook) -> Generator[None, None, AuctionResult]:
-    """What market orders and displayed orders would trade together, with all parts of icebergs.
+    """The price and volume at which market orders and displayed orders would uncross; icebergs count in full.
 
-    The largest volume counts, then the least surplus, then the side that has the surplus, then the last price; without
-    one, the middle.  Prices off the tick table do not count, unless an order has them.  From the level PAYABLE_ORDERS
-    on, market buys count at each price for their :func:`allowances` there.
+    The price is chosen by the largest volume, then the smallest surplus, then the side of the surplus, and then the
+    distance from the last price.  Without a last price, the midpoint of the remaining prices is taken.  A price off the
+    tick table is a candidate only if it is an order's limit.  From the level PAYABLE_ORDERS on, a market buy counts at
+    each price only up to its allowance there; see :func:`allowances`.
     """
     bid = _best(book, BUY)
     ask = _best(book, SELL)
@@ -79,16 +84,17 @@ def allowances(state: State, book: OrderBook, price: int) -> list[Allowance]:
 
 
 class _Curve:
-    """How much the orders of one side would trade at each price."""
+    """One side's cumulative demand or supply curve: the quantity that would trade at each price."""
 
     def __init__(self, side: int) -> None:
         self._side = side
-        #: The keys of the prices that cross the other side, and the quantity at the first 0, 1, 2... of them.
+        #: The keys of the prices that cross the other side, best first.  ``_sums`` holds the prefix sums of their
+        #: quantities.
         self.keys: list[int] = []
         self._sums = [0]
 
     def add_up(self, book: OrderBook, best: int, worst: int) -> Iterator[None]:
-        """Count the orders between two prices; market orders count at the best one."""
+        """Accumulate the orders priced from ``best`` to ``worst``; market orders count at ``best``."""
         orders = book.sides[self._side]
         at_market: Iterable[Order] = orders.at_market()
         limits = ((key, orders.displayed.at(key)) for key in orders.displayed.ordered_keys())
@@ -103,7 +109,7 @@ class _Curve:
             self._sums.append(total)
 
     def quantity_at(self, price: int) -> int:
-        """The quantity of the orders that accept a price."""
+        """The total quantity of the orders that are willing to trade at ``price``."""
         return self._sums[bisect_right(self.keys, price_key(self._side, price))]
 
 
@@ -120,12 +126,12 @@ class _Auction:
         self._has_allowances = state.level >= levels.PAYABLE_ORDERS and bool(book.sides[BUY].at_market())
 
     def add_up(self) -> Iterator[None]:
-        """Count the orders that cross.  This comes before all other methods."""
+        """Build both curves from the orders that cross.  Call this before any other method."""
         yield from self._demand.add_up(self._book, best=self._bid, worst=self._ask)
         yield from self._supply.add_up(self._book, best=self._ask, worst=self._bid)
 
     def outcome(self, price: int) -> _Outcome:
-        """What would trade at a price."""
+        """The volume and the surplus if the book uncrossed at ``price``."""
         if price > MAX_INT64:
             return _Outcome(volume=0, surplus=0)
         bought = self._demand.quantity_at(price)
@@ -135,7 +141,7 @@ class _Auction:
         return _Outcome(volume=min(bought, sold), surplus=bought - sold)
 
     def best_prices(self) -> Generator[None, None, dict[int, int]]:
-        """The prices with the largest volume and then the least surplus, each with its surplus; none without volume."""
+        """The surplus at each price that has the largest volume and then the least surplus; empty if nothing trades."""
         best_volume = 0
         least_surplus = 0
         surpluses: dict[int, int] = {}
@@ -154,7 +160,8 @@ class _Auction:
 
     def choose(self, surpluses: dict[int, int]) -> int:
         """Decide among the best prices by the side of the surplus, and then by the last price."""
-        # Where buyers are left over, a lower price would pass over their bids; where sellers are, a higher one theirs.
+        # Stay at or above every price with a buy surplus, and at or below every price with a sell surplus.  Otherwise
+        # the auction would trade through orders that it leaves unfilled.
         with_buyers = [price for price, surplus in surpluses.items() if surplus > 0]
         with_sellers = [price for price, surplus in surpluses.items() if surplus < 0]
         low = max(with_buyers, default=min(surpluses))
@@ -167,11 +174,12 @@ class _Auction:
         return price
 
     def _candidates(self) -> Generator[None, None, list[int]]:
-        """The prices that, with their neighbours, stand for all: volumes change only at the orders' prices."""
+        """The prices worth trying, along with their neighbours: the curves change only at the orders' limits."""
         limits = sorted(map(abs, self._demand.keys + self._supply.keys))
         if not self._has_allowances:
             return limits
-        # Allowances change at many more prices, but the best price is one at which the surplus changes its side.
+        # Allowances make demand change between the limits too, at too many prices to try.  The best price lies where
+        # the surplus changes sign, so bisect for that point.
         without_buyers = yield from self._first_price_below(surplus=1, start=self._ask)
         with_sellers = yield from self._first_price_below(surplus=0, start=without_buyers)
         candidates = []
@@ -184,7 +192,7 @@ class _Auction:
         return candidates
 
     def _first_price_below(self, surplus: int, start: int) -> Generator[None, None, int]:
-        """The lowest price from ``start`` on with less than this surplus; the best bid plus 1 if there is none."""
+        """Bisect for the lowest price from ``start`` with a surplus below ``surplus``; the best bid plus 1 if none."""
         low = start
         beyond = self._bid + 1
         while low < beyond:
@@ -208,7 +216,11 @@ def _side_with(surplus: int) -> int:
 
 
 def _best(book: OrderBook, side: int) -> int:
-    """The best price of a side, or 0.  Market orders count at one that passes all other orders and the last price."""
+    """The best price of a side, or 0, with market orders given a price.
+
+    Market orders count at the most aggressive of three prices: their side's best limit, the other side's worst limit,
+    and the last price.
+    """
     if not book.sides[side].at_market():
         return book.best(side)
     worst_opposite = abs(book.sides[opposite(side)].displayed.last_key())

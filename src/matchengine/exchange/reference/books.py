@@ -1,4 +1,8 @@
-"""What the engine sees of the reference book."""
+"""The engine's interface to the reference book.
+
+The engine must be able to run on either the kernel or the reference book, so both implement the ``Books`` contract.
+This module maps that contract onto the reference book's state and stages.
+"""
 
 from __future__ import annotations
 
@@ -41,11 +45,11 @@ from matchengine.exchange.types import Rule, UpdateAction
 
 _Result = TypeVar("_Result")
 
-#: The kernel does this much work in the time that the reference book needs between two places where it can pause.
+#: The units of work that the kernel does in the time that the reference book needs from one yield to the next.
 _WORK_PER_YIELD: Final = 24
-#: Records of a snapshot, or positions, between two pauses.
+#: How many snapshot records, or positions, are processed between two pauses.
 _PIECE: Final = 1024
-#: The size of an order's copy, with its place in a list.
+#: The bytes that a copy of an order takes, including its slot in a list.
 _ORDER_BYTES: Final = Order.__basicsize__ + 8
 
 
@@ -134,15 +138,17 @@ class ReferenceBooks:
                 book.set_statistics(time, NO_TRADES)
             if levels.STOPS_KEPT_IN_AUCTIONS in begun and not book.rules.is_continuous:
                 deque(keep_reached_stops(book), maxlen=0)
-            # Orders for the close are not in the book now.
+            # Limit orders for the close are not displayed in these phases, so every auction order in the book is for
+            # the opening.
             if levels.MARKED_OPENING_ORDERS in begun and book.rules[Rule.PHASE] in OPENING:
                 for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed):
                     order.is_for_opening = order.is_for_auction
             if levels.TRADING_DAYS in begun:
-                # Statistics that have ended at midnight do not come back.
+                # Statistics that were reset at midnight must stay reset under the new definition of a day.
                 book.set_statistics(time, book.statistics(time, before))
                 book.plan_day(time, level)
-        # Nodes know more or less of the open orders, depending on their last restore.  From now on all know the same.
+        # How much of an open order's history a node knows depends on when it last restored a snapshot.  Snapshots store
+        # the history from this level on, so all nodes first drop to what each of them knows.
         if levels.RECORDED_ORDERS in begun:
             for order in state.orders.values():
                 loading.forget_history(state, order, time)
@@ -354,7 +360,7 @@ class ReferenceBooks:
 
 
 def _in_pieces(work: Generator[None, None, _Result]) -> Generator[None, None, _Result]:
-    """Run a generator, and pause only at every ``_PIECE``-th of its pauses."""
+    """Run a generator, and pass on only one in ``_PIECE`` of its yields."""
     try:
         while True:
             for _ in range(_PIECE):
@@ -369,7 +375,7 @@ def _check_holds(state: State) -> None:
     held = Counter[tuple[int, int]]()
     for order in state.orders.values():
         assets = state.books[order.instrument].assets
-        # Of two OCO legs, the later one stands for both.
+        # An OCO pair shares one hold, so count it once, at the later leg.
         if assets and order.oco_leg < order.order_id:
             leg = state.orders.get(order.oco_leg, order)
             held[order.account, paid_asset(assets, order.side)] += max(own_hold(assets, order), own_hold(assets, leg))
@@ -380,7 +386,7 @@ def _check_holds(state: State) -> None:
 
 
 def _checked(book: OrderBook) -> list[Order]:
-    """The orders of a book; AssertionError if its queues and counts contradict them."""
+    """The orders of a book; AssertionError if the book's queues or counters disagree with its orders."""
     for side in book.sides.values():
         for queues in (side.displayed, side.stops, side.inactive, *side.hidden.values()):
             ranks = [order.rank for order in queues]

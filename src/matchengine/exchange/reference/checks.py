@@ -1,6 +1,7 @@
-"""Check: why a command is rejected, or NO_REASON.
+"""Check: validation and pre-trade risk checks, each of which returns a rejection reason or NO_REASON.
 
-The order of the rules is part of the replicated behaviour, because only the first broken one is reported.
+A command may break several rules, but only the first is reported.  The order of the checks is therefore part of the
+replicated behaviour.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ from matchengine.exchange.types import (
     Trail,
 )
 
-#: The exchange keeps these rules and limits itself: no command sets them.
+#: The exchange maintains these rules and limits itself: no command may set them.
 _KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.DAY_END)
 _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _ORD_TYPES: Final = frozenset(OrdType)
@@ -78,15 +79,18 @@ _CANCEL_FIRST_FLAGS: Final = (
 
 
 class Checks:
-    """The checks change no state, but they count a message towards its account's rate, even if they reject it."""
+    """Validates commands.  The only state that a check changes is the account's rate limiter.
+
+    A message that passes the rate limiter counts against the rate, even if a later check rejects it.
+    """
 
     def __init__(self, state: State) -> None:
         self._state = state
-        #: What was needed and what was available, at the last rejection for funds.
+        #: The funds needed and available at the last INSUFFICIENT_FUNDS rejection.
         self.shortfall = Shortfall()
 
     def gateway(self, command: DecodedCommand) -> Reason:
-        """What a gateway or the grants have found; it comes before all other rules."""
+        """The rejection that a gateway or the grants have marked on the command; it precedes all other checks."""
         if not command.invalid:
             return NO_REASON
         if command.invalid == Reason.ACCOUNT_NOT_GRANTED and self._state.level >= levels.GRANTS:
@@ -98,15 +102,15 @@ class Checks:
     # --- new orders ------------------------------------------------------------------------
 
     def new_order(self, command: DecodedCommand) -> Reason:
-        """The rules that a new order has to keep before it gets a price."""
+        """The checks of a new order that do not need the price or quantity that the book may give it."""
         return self._form(command) or self._admission(command) or self._phase(command)
 
     def filters(self, command: DecodedCommand) -> Reason:
-        """Why the instrument does not take a new order, whatever its book and the account have."""
+        """Check a new order against its instrument's phase and filters alone, ignoring the book and the account."""
         reason = self._form(command) or self._phase(command)
         if reason:
             return reason
-        # The book gives a pegged order its price, and an order by amount its quantity.
+        # The price of a pegged order and the quantity of an order by amount depend on the book, so skip them here.
         price = 0 if command.peg else command.price
         quantity = 0 if command.has(AttributeFlag.BY_AMOUNT) else command.quantity
         rules = self._state.books[command.instrument].rules
@@ -195,11 +199,12 @@ class Checks:
             return False
         if not command.floating_peg:
             return True
-        # A floating peg lasts, and has nothing for which it would have to be in the book.
+        # A floating peg is hidden, so it cannot have a display quantity, a minimum quantity or an OCO leg.  It must
+        # also be able to wait, with a time in force of DAY, GTC or GTD.
         needs_book = given.display_quantity or given.min_quantity or given.oco_leg
         if needs_book or level < levels.HIDDEN_ORDERS:
             return False
-        # Of two such orders that meet, one has to take.
+        # When two floating pegs come to cross, one of them must be the aggressor, so neither can be post-only.
         if level >= levels.STRICT_POST_ONLY and command.is_post_only:
             return False
         return command.lasts and abs(given.peg_offset) <= MAX_FLOATING_OFFSET
@@ -225,7 +230,7 @@ class Checks:
     def _fits_phase(self, command: DecodedCommand) -> bool:
         rules = self._state.books[command.instrument].rules
         is_for_close = command.time_in_force == TimeInForce.AT_THE_CLOSE
-        # There are no best prices while orders are collected.
+        # An order that is collected for an auction has no best bid and offer to refer to.
         is_collected = is_for_close or not rules.is_continuous
         if is_collected and _needs_best_prices(command):
             return False
@@ -237,7 +242,7 @@ class Checks:
         return command.ord_type in accepted.ord_types and command.time_in_force in accepted.times_in_force
 
     def priced_order(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
-        """Why the instrument, its book or the account does not take a new order at its price."""
+        """Check a new order, once it has its price, against the instrument, the book and the account."""
         given = command.attributes or NO_ATTRIBUTES
         valued_at = book.valued_at(order, self._state.level)
         limited_lots = 0 if self._state.is_unlimited else order.leaves
@@ -261,7 +266,7 @@ class Checks:
         )
 
     def oco_leg(self, command: DecodedCommand) -> Order | None:
-        """The order that a command names as its other OCO leg, if it can be that."""
+        """The open order that a command names as its other OCO leg; None if the two cannot be paired."""
         if not command.attributes or not command.lasts:
             return None
         leg = self._state.find(command.account, command.attributes.oco_leg)
@@ -277,7 +282,7 @@ class Checks:
         return leg if is_alike else None
 
     def _account(self, order: Order, valued_at: int, quantity: int, leaves: int, leg: Order | None = None) -> Reason:
-        """The limits of the account, for an order that asks for a quantity of which ``leaves`` would be open.
+        """Check the account's risk limits for an order of ``quantity``, of which ``leaves`` would be open.
 
         ``leg`` is the other OCO leg of a new order.
         """
@@ -306,17 +311,17 @@ class Checks:
         return accounts.count_message(order.account, state.time)
 
     def _exceeds_position(self, position: Position, order: Order, leaves: int, leg: Order | None) -> bool:
-        """Whether the position could pass its limit if an order had ``leaves`` open."""
+        """Whether the position could exceed its limit if the order had ``leaves`` open."""
         state = self._state
         net_bought = position.bought - position.sold
         exposure = net_bought if order.side == BUY else -net_bought
         exposure += leaves
         if state.level >= levels.OPEN_EXPOSURE:
             exposure += state.accounts.reserved.get((order.account, order.instrument, order.side), 0)
-            # What an amended order has open now is a part of what is reserved.
+            # The reserved total already includes an amended order's current open quantity.
             if order.order_id:
                 exposure -= order.leaves
-        # The search for OCO pairs takes long, so it is made only if it can matter.
+        # Finding the OCO pairs scans the account's orders, so do it only if the limit would otherwise be exceeded.
         if exposure > position.max_position and state.level >= levels.LEGS_COUNT_ONCE:
             exposure -= self._counted_twice(order)
             if leg:
@@ -324,7 +329,10 @@ class Checks:
         return 0 < position.max_position < exposure
 
     def _counted_twice(self, order: Order) -> int:
-        """The smaller legs of the account's OCO pairs on an order's side, of which only one leg can trade."""
+        """The quantity by which the account's OCO pairs overstate its exposure in the order's instrument and side.
+
+        Only one leg of a pair can trade, so this is the sum of the smaller legs.
+        """
         total = 0
         for other in self._state.orders_of(order.account):
             is_later_leg = 0 < other.oco_leg < other.order_id
@@ -334,9 +342,10 @@ class Checks:
         return total
 
     def _funds(self, book: OrderBook, order: Order, held: int, *, is_larger: bool) -> Reason:
-        """Why the account cannot pay for an order as it would be; ``held`` is what it and its OCO leg hold now.
+        """Check that the account can pay for a new order, or for an order as amended.
 
-        The leg's own hold is within ``held``, so it need not be counted.  ``is_larger`` is also true for a new order.
+        ``held`` is the current hold of the order and its OCO leg.  It already covers the leg, so only the order's own
+        need is compared.  ``is_larger`` is true for a new order, and for an amendment that raises the quantity.
         """
         assets = book.assets
         if not assets:
@@ -344,7 +353,7 @@ class Checks:
         if order.stop or not order.pays_as_it_goes:
             needed = own_hold(assets, order)
         elif order.is_floating:
-            # It would follow the book to any price, and no hold covers that.
+            # A floating buy without a limit could follow the book to any price, so no hold can cover it.
             return Reason.PRICE_ZERO
         elif is_larger:
             needed = self._cost_at_first_price(book, assets, order)
@@ -357,7 +366,7 @@ class Checks:
         return Reason.INSUFFICIENT_FUNDS
 
     def _cost_at_first_price(self, book: OrderBook, assets: InstrumentAssets, order: Order) -> int:
-        """What a buy without a hold needs to be accepted.  It buys while the money lasts."""
+        """The funds that a buy without a hold needs to be accepted.  Once accepted, it buys until the funds run out."""
         if book.rules.is_continuous:
             price = book.best(SELL)
         elif self._state.level >= levels.PAYABLE_ORDERS:
@@ -375,9 +384,9 @@ class Checks:
         return NO_REASON
 
     def would_take(self, book: OrderBook, side: int, price: int) -> int:
-        """The price of the first order that a post-only order at a price would trade with, or 0."""
+        """The price of the first resting order that a post-only order at ``price`` would trade with, or 0."""
         level = self._state.level
-        # If hidden orders count, the response tells where they are.
+        # Counting hidden orders would reveal their prices in the response, so only lower levels count them.
         pegs = book.peg_prices(opposite(side), level) if level < levels.STRICT_POST_ONLY else []
         found = book.first_maker(opposite(side), pegs, price)
         return found.price if found else 0
@@ -385,14 +394,14 @@ class Checks:
     # --- amendments ------------------------------------------------------------------------
 
     def only_reduces(self, command: DecodedCommand, order: Order) -> bool:
-        """Whether a REPLACE counts as a reduction: less quantity, at the same price and in the same place."""
+        """Whether a REPLACE is a pure reduction: less quantity, the same prices, and time priority kept."""
         if self._state.level < levels.LENIENT_CHANGES or command.flags & OrderFlag.LOSE_PLACE:
             return False
         keeps_prices = command.new_price(order) == order.price and not command.attributes
         return keeps_prices and command.new_leaves(order) < order.leaves
 
     def amendment(self, command: DecodedCommand, order: Order) -> Reason:
-        """The rules for the form of a CANCEL, REDUCE or REPLACE."""
+        """Check that a CANCEL, REDUCE or REPLACE is well formed and applies to its order."""
         if command.invalid:
             return self.gateway(command)
         if command.orig_cl_ord_id != order.cl_ord_id:
@@ -414,7 +423,7 @@ class Checks:
         return NO_REASON
 
     def _only_moves_stop(self, command: DecodedCommand, given: Attributes) -> bool:
-        """Whether the attributes of an amendment are the one that it may have: the new stop price of a REPLACE."""
+        """Whether an amendment's attributes are only a new stop price on a REPLACE, the one attribute allowed."""
         may_move_stop = command.type == CommandType.REPLACE and self._state.level >= levels.STOP_AMENDMENTS
         return may_move_stop and given == Attributes(stop_price=given.stop_price)
 
@@ -430,30 +439,30 @@ class Checks:
             return Reason.PRICE_NEGATIVE if command.price else Reason.PRICE_ZERO
         if command.flags & OrderFlag.KEEP_QUANTITY:
             return Reason.QUANTITY_NOT_ALLOWED if command.quantity else NO_REASON
-        # The whole quantity of an order, filled part included, must fit into 64 bits.
+        # The total quantity (FIX's OrderQty, which includes the fills) must fit into 64 bits.
         if command.new_leaves(order) + order.cum > MAX_INT64:
             return Reason.QUANTITY_OVERFLOW
         return _fault_of_quantity(command.quantity)
 
     def _replaced_flags(self, command: DecodedCommand, order: Order) -> Reason:
-        """Why the choices of a REPLACE do not fit its order."""
+        """Check that the post-only flag and the self-trade prevention of a REPLACE suit its order."""
         level = self._state.level
         has_no_fixed_price = order.is_floating or order.peg == AT_MARKET
         if command.is_post_only and has_no_fixed_price and level >= levels.STRICT_POST_ONLY:
             return Reason.INVALID_FLAGS
         if order.stop and level >= levels.STRICT_STOP_AMENDMENTS:
-            # An order that waits does not trade now, so these choices would have no effect.
+            # An untriggered stop does not trade when it is replaced, so these flags would have no effect.
             is_prevention_ignored = command.self_trade and level < levels.LENIENT_CHANGES
             if command.is_post_only or is_prevention_ignored:
                 return Reason.INVALID_FLAGS
         return NO_REASON
 
     def _replaced_order(self, command: DecodedCommand, order: Order) -> Reason:
-        """Why an order cannot have the id, the prices or the quantity of a REPLACE."""
+        """Check that the order may take the client id, the prices and the quantity of a REPLACE."""
         namesake = self._state.find(command.account, command.cl_ord_id)
         if namesake and namesake is not order:
             return Reason.DUPLICATE_CL_ORD_ID
-        # It is a market order, or will be one when its stop price is reached.
+        # A market order that waits for an auction, or a stop that becomes a market order when triggered.
         is_market = not order.price and (order.stop or order.peg == AT_MARKET)
         if is_market and command.price:
             return Reason.PRICE_NOT_ALLOWED
@@ -474,17 +483,17 @@ class Checks:
         return NO_REASON
 
     def reduction(self, book: OrderBook, order: Order, leaves: int) -> Reason:
-        """Why the instrument does not let an order be reduced to ``leaves``."""
+        """Check that an order reduced to ``leaves`` still meets the instrument's minimums."""
         return book.rules.below_minimum(order.price, self._whole(order, leaves))
 
     def _whole(self, order: Order, leaves: int) -> int:
-        """The quantity by which an amended order is held to the minimums, or 0 if it is not."""
+        """The total quantity of an amended order, to check against the minimums; 0 if they do not apply."""
         if leaves <= 0 or self._state.level < levels.AMENDED_MINIMUMS:
             return 0
         return leaves + order.cum
 
     def replacement(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
-        """The rules for a REPLACE that does more than to reduce: nearly the same as for a new order."""
+        """Check a REPLACE that is more than a reduction; nearly the same checks apply as to a new order."""
         if not book.rules.accepted.ord_types:
             return Reason.NOT_IN_THIS_PHASE
         price = command.new_price(order)
@@ -507,7 +516,7 @@ class Checks:
     # --- conditions ------------------------------------------------------------------------
 
     def conditions(self, command: DecodedCommand, given: Conditions) -> Reason:
-        """Why a command with conditions is rejected before it looks for an order, or cancels one."""
+        """The checks of a conditional command that run before any order is looked up or cancelled."""
         if not _has_right_conditions(command, given):
             return Reason.TERMS_NOT_ALLOWED
         reason = self._open_orders(command, given) if given.has_limits else NO_REASON
@@ -522,12 +531,13 @@ class Checks:
         return NO_REASON
 
     def _open_orders(self, command: DecodedCommand, given: Conditions) -> Reason:
-        """The first limit that a new order would exceed.  An order that it is to cancel first still counts."""
+        """The first open-order limit that a new order would exceed.  An order that it cancels first still counts."""
         present = [each for each in self._state.orders_of(command.account) if each.instrument == command.instrument]
         added = 2 if given.max_oco_pairs else 1
         if 0 < given.max_orders < len(present) + added:
             return Reason.MAX_ORDERS_REACHED
-        # Orders count as they were sent: also a stop that is triggered, and a second leg that has outlasted the first.
+        # Orders count by how they were entered: a triggered stop is still a stop, and a second leg still counts as a
+        # pair after the first leg has ended.
         pairs = sum(1 for each in present if each.attributes and each.attributes.oco_leg)
         if 0 < given.max_oco_pairs <= pairs:
             return Reason.MAX_OCO_PAIRS_REACHED
@@ -539,7 +549,7 @@ class Checks:
     # --- mass cancellations ----------------------------------------------------------------
 
     def mass_cancel(self, command: DecodedCommand, *, is_timed: bool) -> Reason:
-        """The rules for an account that cancels its orders, now or at a later time."""
+        """Check an account's mass cancellation, whether immediate or on a timer."""
         state = self._state
         reason = self._scope(command)
         if is_timed and not reason:
@@ -548,7 +558,7 @@ class Checks:
             return reason
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
-        # An account that was admitted beyond the limit can still get rid of its orders.
+        # An account that was admitted beyond MAX_ACCOUNTS must still be able to cancel its orders.
         takes_room = is_timed or command.account not in state.accounts.sequences
         needs_room = takes_room and state.level >= levels.BOUNDED_ACCOUNTS
         if needs_room and self._is_one_too_many(command.account):
@@ -556,7 +566,7 @@ class Checks:
         return NO_REASON
 
     def operator_cancel(self, command: DecodedCommand) -> Reason:
-        """The rules for an operator who cancels the orders of all accounts in an instrument."""
+        """Check an operator's cancellation of all accounts' orders in one instrument."""
         reason = self._scope(command)
         if reason:
             return reason
@@ -565,14 +575,14 @@ class Checks:
         return Reason.INSTRUMENT_DELISTED if self._is_delisted(command.instrument) else NO_REASON
 
     def _scope(self, command: DecodedCommand) -> Reason:
-        """The rules for a mass cancellation's instrument and side, either of which may be 0 for all."""
+        """Check a mass cancellation's instrument and side, either of which may be 0 for all."""
         reason = self._target(command)
         if reason:
             return reason
         return NO_REASON if command.side in (0, BUY, SELL) else Reason.INVALID_SIDE
 
     def _target(self, command: DecodedCommand) -> Reason:
-        """The rules for a command without flags that names an instrument, or all (0)."""
+        """Check that a command has no flags, and names a known instrument or 0 for all."""
         if command.invalid:
             return self.gateway(command)
         if command.flags:
@@ -580,7 +590,7 @@ class Checks:
         return Reason.UNKNOWN_INSTRUMENT if command.instrument > len(self._state.books) else NO_REASON
 
     def _timer(self, command: DecodedCommand) -> Reason:
-        """The rules for a timer, which only a whole account can have.  Its expire time is a delay."""
+        """Check a cancel-all timer, which must cover the whole account.  The expire time field holds its delay."""
         delay = (command.attributes or NO_ATTRIBUTES).delay_ns
         is_for_whole_account = not command.instrument and not command.side
         if not is_for_whole_account or command.attributes != Attributes(expire_time=delay):
@@ -590,7 +600,7 @@ class Checks:
     # --- rules and limits ------------------------------------------------------------------
 
     def rule(self, command: DecodedCommand) -> Reason:
-        """The rules for a SET_RULE.  A tick table checks its own steps, in :meth:`~.rules.Rules.add_step`."""
+        """Check a SET_RULE.  The steps of a tick table are checked in :meth:`~.rules.Rules.add_step`."""
         rule = command.setting
         value = command.value
         reason = self._target(command)
@@ -612,7 +622,7 @@ class Checks:
         return Reason.INSTRUMENT_DELISTED if book.rules.is_delisted else NO_REASON
 
     def limit(self, command: DecodedCommand) -> Reason:
-        """The rules for a SET_LIMIT."""
+        """Check a SET_LIMIT."""
         reason = self._target(command)
         if reason:
             return reason
@@ -623,7 +633,7 @@ class Checks:
         return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else NO_REASON
 
     def _is_limit(self, command: DecodedCommand) -> bool:
-        """Whether a command can set its limit to its value."""
+        """Whether the command names a limit that may be set, with a value in range."""
         if command.instrument and command.setting in OWN_RATES:
             return self._is_own_rate(command)
         highest: dict[int, int] = dict.fromkeys(LIMIT_UNITS, MAX_INT64) if command.instrument else HIGHEST_LIMITS
@@ -631,7 +641,7 @@ class Checks:
         return can_be_set and 0 <= command.value <= highest[command.setting]
 
     def _is_own_rate(self, command: DecodedCommand) -> bool:
-        """An account can have the rates that its instrument could have."""
+        """Whether an account's own fee rate is valid: the range is the same as for the instrument's rate."""
         state = self._state
         if state.level < levels.ACCOUNT_FEES:
             return False
@@ -642,7 +652,7 @@ class Checks:
 
 
 def _has_flags_of_new(command: DecodedCommand) -> bool:
-    """Whether the flags are a known self-trade prevention, and post-only for a limit order that can rest."""
+    """Whether a NEW has valid flags: a known self-trade prevention, and post-only only on a limit that can rest."""
     if command.self_trade > SelfTrade.DECREMENT:
         return False
     others = command.flags & ~SELF_TRADE_BITS
@@ -655,7 +665,7 @@ def _can_be_by_amount(command: DecodedCommand, given: Attributes, level: int) ->
     if given != _BY_AMOUNT:
         return False
     if command.ord_type == OrdType.LIMIT:
-        # A resting order has a quantity, not a budget.
+        # An order by amount cannot rest, because a resting order needs a fixed quantity.
         return command.time_in_force == TimeInForce.IOC and level >= levels.LIMITED_AMOUNTS
     return command.ord_type == OrdType.MARKET and command.time_in_force != TimeInForce.FOK
 
@@ -666,7 +676,7 @@ def _can_have_minimum(command: DecodedCommand) -> bool:
 
 
 def _needs_best_prices(command: DecodedCommand) -> bool:
-    """Whether a new order depends on the best prices when it comes.  One whose price follows them can wait."""
+    """Whether a new order needs the best bid and offer on arrival.  A floating peg does not: it can wait for them."""
     is_priced_once = command.peg and not command.floating_peg
     return bool(command.min_quantity or command.attributes == _BY_AMOUNT or is_priced_once)
 
@@ -700,7 +710,7 @@ def _has_right_conditions(command: DecodedCommand, given: Conditions) -> bool:
 
 
 def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: OrderBook) -> Reason:
-    """Why the last price, or the price of its other OCO leg, does not allow a new stop order."""
+    """Check a new stop order against the last price and the price of its other OCO leg."""
     given = command.attributes or NO_ATTRIBUTES
     stop = command.activation if given.trail else given.stop_price
     limit = conditions.other_leg_price
@@ -722,14 +732,14 @@ def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: Or
 
 
 def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
-    """Whether the last trade would trigger a stop-loss order of this side."""
+    """Whether the last price would trigger a stop-loss order with this stop price and side."""
     if not stop or not book.last_price:
         return False
     return book.last_price >= stop if side == BUY else book.last_price <= stop
 
 
 def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> bool:
-    """Whether a stop order has a stop price, with a trail and flags that fit.  Other orders may have none of these."""
+    """Whether a stop order has a valid stop price, trail and flags.  Other orders must have none of them."""
     if not command.is_stop:
         return not (given.stop_price or given.trail or given.flags)
     if given.stop_price <= 0:
@@ -746,7 +756,7 @@ def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> b
 
 
 def _is_trail(given: Attributes) -> bool:
-    """Whether the distance of a trailing stop is possible in its unit."""
+    """Whether a trailing stop has a known unit, and a distance below 100 % if the unit is percent."""
     if given.trail == Trail.PERCENT:
         return given.trail_distance < WHOLE_PRICE
     return given.trail == Trail.TICKS

@@ -1,4 +1,8 @@
-"""The way of each command through the stages.  Read this file first."""
+"""The path of each command through the stages.  Read this file first.
+
+Every replica must produce the same reports from the same batch, so the order of events is fixed here: first the
+expiries, timers and phase changes that are due, then each command in turn, followed by the orders that it triggers.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,7 @@ from matchengine.exchange.types import (
 
 
 class CommandFlow:
-    """Executes batches.  ``senders`` has the account of each command of the last batch, unless an operator sent it."""
+    """Executes batches.  ``senders`` lists the account of each command in the last batch; it is empty for operators."""
 
     def __init__(self, state: State, reports: Reports) -> None:
         self._state = state
@@ -51,14 +55,14 @@ class CommandFlow:
         self.senders: list[int] = []
 
     def execute(self, batch: bytes) -> Iterator[None]:
-        """Let happen what is due, then execute the commands."""
+        """Process the timed events that are due, then execute the commands."""
         self.senders = []
         if 0 < self._state.next_end() <= self._state.time:
             yield from self._pass_time()
             self._reports.end_notices()
         _version, kind, _reserved, _count = BATCH_HEADER.unpack_from(batch)
         is_of_operator = kind == KIND_RULES
-        # The id of the order that the last command without a link has entered, if it has entered one.
+        # The order id that a linked command refers to.  The last unlinked command got this id, if it entered an order.
         linked_to = 0
         for position, command in enumerate(decode(batch, self._state.level)):
             self._reports.position = position
@@ -86,7 +90,7 @@ class CommandFlow:
         return ()
 
     def _pass_time(self) -> Iterator[None]:
-        """End the orders whose time is over, then fire the accounts' timers, then begin the phases that are due."""
+        """Expire orders, then fire the accounts' cancel timers, then begin the phases that are due."""
         state = self._state
         while order := state.expiries.first():
             if order.expire_time > state.time:
@@ -99,7 +103,7 @@ class CommandFlow:
             state.accounts.set_timer(account, 0)
             yield from self._cancel_for_account(DecodedCommand(type=CommandType.CANCEL_ALL, account=account))
             yield
-        # Last of all: an order whose time has passed must not trade in an auction that begins now.
+        # Phases come last, because an expired order must not trade in an auction that uncrosses now.
         while rules := state.schedule.first():
             if rules.due > state.time:
                 break
@@ -111,7 +115,7 @@ class CommandFlow:
     # --- conditions ------------------------------------------------------------------------
 
     def _conditional(self, command: DecodedCommand, given: Conditions, linked_to: int) -> Iterator[None]:
-        """Execute a command with conditions.  A linked one takes the order ``linked_to`` with it if it is rejected."""
+        """Execute a conditional command.  If a linked command is rejected, the order ``linked_to`` is cancelled."""
         is_linked = command.has_condition(ConditionFlag.LINKED)
         first = self._state.find_id(command.account, linked_to) if is_linked else None
         if self._checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
@@ -191,7 +195,7 @@ class CommandFlow:
         return True
 
     def _order_of(self, command: DecodedCommand, book: OrderBook) -> Order:
-        """The order that a command asks for, without an id."""
+        """Build the order that a command describes; it gets its id once it is accepted."""
         order = Order(
             order_id=0,
             account=command.account,
@@ -220,7 +224,7 @@ class CommandFlow:
         return order
 
     def _apply_attributes(self, command: DecodedCommand, given: Attributes, book: OrderBook, order: Order) -> None:
-        """Give a new order what follows from its attributes."""
+        """Copy a command's attributes to its new order, and derive the stop price and the hold price."""
         order.attributes = given
         order.display = given.display_quantity
         order.least = command.min_quantity
@@ -257,7 +261,7 @@ class CommandFlow:
             must_wait = book.rules[Rule.PHASE] != Phase.CLOSING_AUCTION
             order.is_for_auction = True
             order.peg = FOR_CLOSE if must_wait else 0
-            # There may be no auction today, and the order is not for the auction of another day.
+            # A closing auction may not take place today, and the order must not carry over to another day's auction.
             is_for_today = must_wait or level >= levels.SEPARATE_AUCTIONS
         if is_for_today and level >= levels.TRADING_DAYS:
             order.is_for_day = True
@@ -265,7 +269,7 @@ class CommandFlow:
             order.expire_time = next_midnight(self._state.time)
 
     def _find_price(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
-        """Give a new order the price, or the quantity, that it gets from the book; returns why it gets none."""
+        """Derive a new order's price or quantity from the book where needed; returns the reason if that fails."""
         if order.peg:
             return NO_REASON
         if order.budget:
@@ -288,7 +292,7 @@ class CommandFlow:
         return NO_REASON
 
     def _less_fee(self, book: OrderBook, order: Order, budget: int, best: int) -> int:
-        """The budget of a buy by amount, less its fee if the account has the amount but not the fee on top."""
+        """The budget of a buy by amount, less the fee if the account can pay the amount but not the fee on top."""
         state = self._state
         assets = book.assets
         if state.level < levels.PAYABLE_ORDERS or not assets:
@@ -301,21 +305,21 @@ class CommandFlow:
         return payable if lacks_only_fee else budget
 
     def _passive_price(self, book: OrderBook, side: int, price: int) -> int:
-        """The next price at which a post-only order does not trade, if the instrument wants that."""
+        """Move a post-only price that would trade to the nearest passive price, if the instrument reprices."""
         rules = book.rules
         if not rules[Rule.REPRICE_POST_ONLY]:
             return price
         met = self._checks.would_take(book, side, price)
         if not met:
             return price
-        # A price that the order may not have stays, and is rejected.
+        # Repricing must not rescue an invalid price: leave the price as it is, so that the order is rejected.
         if self._state.level >= levels.STRICT_POST_ONLY and rules.allowed(price, side) != price:
             return price
         next_price = met - 1 if side == BUY else met + 1
         return rules.rounded(next_price, side) or price
 
     def _enter(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
-        """Let an accepted order trade, wait, or end."""
+        """Enter an accepted order: cancel it if its minimum quantity cannot be filled, and otherwise match it."""
         matching = self._matching
         if order.least and not (yield from matching.can_fill(book, order)):
             if self._state.level < levels.UNFILLED_LEGS:
@@ -325,13 +329,13 @@ class CommandFlow:
             matching.cancel(order, reason)
             return
         if command.distance:
-            # A stop that waits for its activation price has no mark yet.
+            # A trailing stop has no mark (its high or low watermark) until its activation price is reached.
             mark = 0 if order.activation else book.last_price
             book.trail(order, mark, command.distance)
         yield from self._take(command, book, order)
 
     def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
-        """Let an order trade, then rest or end.  One that is post-only does not trade: hidden orders give way."""
+        """Match an order, then rest or cancel its remainder.  A post-only order does not even take hidden orders."""
         limit = book.taking_price(order)
         lacks_peg_price = order.peg and not limit
         must_wait = order.stop or lacks_peg_price or command.is_post_only
@@ -376,7 +380,7 @@ class CommandFlow:
         return True
 
     def _named_order(self, command: DecodedCommand) -> Order | None:
-        """The open order that an amendment names: by the exchange's id if it has one, or else by the client id."""
+        """The open order that an amendment refers to: by OrderID if one is given, and otherwise by OrigClOrdID."""
         if command.conditions and command.conditions.order_id:
             order = self._state.find_id(command.account, command.conditions.order_id)
         else:
@@ -387,7 +391,7 @@ class CommandFlow:
         return None
 
     def _completed(self, command: DecodedCommand, order: Order) -> DecodedCommand:
-        """An amendment with the client id and the choices that it takes from its order."""
+        """Fill in an amendment's OrigClOrdID, and the flags that it inherits, from its order."""
         if not command.orig_cl_ord_id:
             command = replace(command, orig_cl_ord_id=order.cl_ord_id)
         kept = command.kept_choices(self._state.level)
@@ -396,7 +400,7 @@ class CommandFlow:
         return command
 
     def _repriced(self, command: DecodedCommand, book: OrderBook, order: Order) -> DecodedCommand:
-        """A REPLACE with a price at which it does not trade, if it is post-only and the instrument wants that."""
+        """Reprice a post-only REPLACE so that it does not trade, if the instrument allows repricing."""
         is_displayed = not order.stop and not order.peg
         may_be_repriced = command.is_post_only and command.price and is_displayed
         if not may_be_repriced:
@@ -411,7 +415,7 @@ class CommandFlow:
         if command.quantity >= order.leaves:
             self._cancel(command, book, order, Reason.REDUCED_TO_ZERO)
             return
-        # A smaller order keeps its place, as at CME: the orders after it lose nothing.
+        # A reduced order keeps its time priority, as at CME, because the orders behind it lose nothing.
         self._matching.lower(book, order, order.leaves - command.quantity)
         self._reports.order(order, ExecType.REPLACED, order.status, named=command.orig_cl_ord_id)
         self._matching.lower_oco_leg(order)
@@ -424,8 +428,8 @@ class CommandFlow:
         leaves = command.new_leaves(order)
         stop = command.new_stop(order)
         is_reduction = self._checks.only_reduces(command, order)
-        # Price-time priority: an order that asks for more, or at another price, goes to the end of the queue.
-        # A stop order queues by its stop price alone.
+        # Price-time priority: a larger quantity or a new price sends the order to the back of the queue.  A stop order
+        # queues by its stop price, so a new limit price does not move it.
         if order.stop:
             stays_in_queue = stop == order.stop
         else:
@@ -438,7 +442,7 @@ class CommandFlow:
         else:
             matching.withdraw(book, order)
             state.set_leaves(order, max(leaves, 0))
-        # The order was filled beyond its new quantity before the command arrived.
+        # Fills reached the new quantity before the command arrived, so nothing is left open.
         if not order.leaves:
             self._reports.order(order, ExecType.REPLACED, OrdStatus.FILLED, named=named)
             matching.end_oco_leg(order)
@@ -452,20 +456,20 @@ class CommandFlow:
             state.hold(order)
         self._reports.order(order, ExecType.REPLACED, order.status, named=named)
         matching.lower_oco_leg(order)
-        # At the old price and with no more quantity it cannot meet the other side.
+        # An order that keeps its priority is no more aggressive than before, so it need not be matched again.
         if not keeps_place:
             yield from self._take(command, book, order)
 
     def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Give an order the self-trade prevention and the post-only flag of a REPLACE.
 
-        These choices hold for what the order takes then.  A REPLACE after which the order can take nothing changes
-        only the choices that it names.
+        These flags govern how the order matches when it is replaced.  If the REPLACE cannot make the order an
+        aggressor, only the flags that it sets are changed.
         """
         level = self._state.level
         sets_all = command.has_replace_flag(ReplaceFlag.SET_CHOICES, level)
         names_prevention = command.self_trade or sets_all
-        # Hidden orders and stops take later, so they keep the prevention for then.
+        # Hidden orders and stops can become aggressors later, so they store the self-trade prevention.
         changes_hidden_order = order.peg and level >= levels.AMENDED_PREVENTION
         changes_stop = order.stop and names_prevention and level >= levels.LENIENT_CHANGES
         if changes_hidden_order or changes_stop:
@@ -503,7 +507,7 @@ class CommandFlow:
             yield from self._triggers.run(self._state.books[instrument])
 
     def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
-        """Cancel the orders in the command's instrument and side, by rank; returns their number in each instrument."""
+        """Cancel the orders in the command's instrument and side, by rank; returns the count per instrument."""
         wanted = []
         for order in orders:
             is_in_instrument = command.instrument in (0, order.instrument)
@@ -513,7 +517,7 @@ class CommandFlow:
             yield
         counts: dict[int, int] = {}
         for order in (yield from by_rank(wanted)):
-            # Its other leg is in the same instrument and on the same side, so it is cancelled here as well.
+            # The other OCO leg has the same instrument and side.  Unlink it, so that this loop cancels it in its turn.
             self._matching.unlink(order)
             self._cancel(command, self._state.books[order.instrument], order, NO_REASON)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
@@ -552,7 +556,8 @@ class CommandFlow:
         else:
             time = self._state.time
             level = self._state.level
-            # These decide how long statistics are valid from now on, and bring back none that have ended.
+            # These rules change when the day's statistics reset.  Apply the old rule first, so that statistics that
+            # have already lapsed do not reappear.
             if rule in (Rule.CLOSED_AT, Rule.CALENDAR):
                 book.set_statistics(time, book.statistics(time, level))
             rules[rule] = value
@@ -574,7 +579,7 @@ class CommandFlow:
 
 
 def _due_accounts(state: State) -> Iterator[int]:
-    """The accounts whose timers have run out, the earliest first.  The caller stops each timer in turn."""
+    """The accounts whose cancel timers are due, earliest first.  The caller must clear each timer before the next."""
     timers = state.accounts.timers
     while True:
         account = timers.first()

@@ -1,4 +1,8 @@
-"""Decode: the records of a batch become commands."""
+"""Decode: turn the fixed-size records of a batch into commands.
+
+An order's attributes and conditions do not fit into its command record, so they travel in records of their own just
+before it.  Decoding joins them, and drops the fields that the feature level does not know.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +55,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def is_post_only(self) -> bool:
-        """Whether the order must not trade at once."""
+        """Whether the order is post-only: it must not take liquidity."""
         return bool(self.flags and self.flags & OrderFlag.POST_ONLY)
 
     @property
@@ -66,12 +70,12 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def lasts(self) -> bool:
-        """Whether the order waits in the book or for its stop price, beyond any auction."""
+        """Whether the order is a limit or stop order with a time in force of DAY, GTC or GTD."""
         return self.ord_type != OrdType.MARKET and self.time_in_force in LASTING
 
     @property
     def can_rest(self) -> bool:
-        """Whether a remainder stays in the book."""
+        """Whether an unfilled remainder rests in the book."""
         return self.has_limit and self.time_in_force not in IMMEDIATE
 
     @property
@@ -83,7 +87,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def distance(self) -> int:
-        """The distance of a trailing stop, in ticks or, below 0, in hundredths of a percent; 0 for other orders."""
+        """The distance of a trailing stop: ticks if positive, basis points if negative; 0 for other orders."""
         return self.attributes.signed_trail if self.attributes else 0
 
     @property
@@ -111,7 +115,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def stated_attributes(self) -> Attributes | None:
-        """The attributes as full reports have them: a record that says nothing is none."""
+        """The attributes as full reports show them: None if every field has its default."""
         return None if self.attributes == NO_ATTRIBUTES else self.attributes
 
     def new_price(self, order: Order) -> int:
@@ -119,7 +123,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return order.price if self.flags & OrderFlag.KEEP_PRICE else self.price
 
     def new_leaves(self, order: Order) -> int:
-        """What this REPLACE leaves open of an order; below 0 if more than its new quantity is filled."""
+        """The order's LeavesQty after this REPLACE; negative if more than the new quantity is already filled."""
         if self.flags & OrderFlag.KEEP_QUANTITY:
             return order.leaves
         if self.flags & OrderFlag.QUANTITY_IS_LEAVES:
@@ -138,7 +142,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return self.ord_type & flag == flag
 
     def kept_choices(self, level: int) -> int:
-        """The bits of the flags that a REPLACE takes from its order."""
+        """The mask of the flags that a REPLACE inherits from its order."""
         kept = 0
         if self.has_replace_flag(ReplaceFlag.KEEP_SELF_TRADE, level):
             kept |= SELF_TRADE_BITS
@@ -148,10 +152,10 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
 
 def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
-    """The commands of a batch, each with the attributes and conditions before it, as far as the level knows them."""
+    """The commands of a batch, each joined with the attribute and condition records that precede it."""
     attributes = None
     conditions = None
-    # Below that level, a record of attributes counts as a command of an unknown type.
+    # Below ORDER_ATTRIBUTES, an attribute record counts as a command of an unknown type.
     terms_type = CommandType.TERMS if level >= levels.ORDER_ATTRIBUTES else None
     for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
         command = _unpack_command(batch, start, attributes, conditions)
@@ -159,7 +163,7 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
             yield command
             attributes = None
             conditions = None
-        # A record of conditions has its mark in the byte in which a command has its side.
+        # A condition record is told from an attribute record by a marker in the byte that holds a command's side.
         elif command.side == CONDITIONS_MARK and level >= levels.CONDITIONS:
             conditions = _known_conditions(unpack_conditions(batch, start), level)
         else:

@@ -1,4 +1,8 @@
-"""A copy of the state, which becomes the parts of a snapshot; :mod:`matchengine.exchange.snapshot` has their form."""
+"""A point-in-time copy of the state, from which a snapshot is written.
+
+Matching continues while a snapshot is written, so the state is copied first and serialized afterwards.
+:mod:`matchengine.exchange.snapshot` defines the format.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ _BLOCK: Final = 4096
 
 
 class _Balance(NamedTuple):
-    """A balance without what orders hold.  Snapshots have them in the order of these fields."""
+    """A balance, excluding the holds of orders.  Snapshots sort balances by these fields, in this order."""
 
     account: int
     asset: int
@@ -128,7 +132,7 @@ class FrozenState:
     def _order_blocks(self, orders: list[Order]) -> Iterator[bytes]:
         order_layout = snapshot.order_layout(self._level)
         terms_layout = snapshot.terms_layout(self._level)
-        # The last block is never full, so it may be empty.
+        # A block that is not full marks the end, so the last block may be empty.
         for start in range(0, len(orders) + 1, _BLOCK):
             order_records = []
             terms_records = []
@@ -148,7 +152,7 @@ class FrozenState:
 
 
 def pack_recorded(order: Order) -> bytes:
-    """What only full reports say about an open order."""
+    """Pack the history of an open order: the fields that only full reports show."""
     parts = 0
     rest = b""
     if order.notional is None:
@@ -173,7 +177,7 @@ def pack_recorded(order: Order) -> bytes:
 
 
 def _copy(orders: Iterable[Order]) -> list[Order]:
-    # Not ``map``, within which no other thread can run.
+    # A comprehension lets other threads run between orders; ``map`` would hold the GIL throughout.
     return [replace(order) for order in orders]
 
 
@@ -258,7 +262,7 @@ def _statistics(instrument: int, day: DaySummary) -> bytes:
 
 
 def _limits(state: State, account: int) -> list[bytes]:
-    """The records of an account's limits that hold in all instruments, and are not 0."""
+    """The snapshot records of an account's nonzero account-wide limits."""
     values = {limit: state.limit(account, limit) for limit in Limit}
     return [snapshot.LIMIT.pack(account, limit, value) for limit, value in values.items() if value]
 
@@ -297,7 +301,7 @@ def _position(account: int, instrument: int, position: Position, level: int) -> 
 
 
 def _sum(total: int) -> bytes:
-    # In two's complement.  Only a damaged snapshot brings sums that exceed their bytes.
+    # Two's complement.  A sum can overflow its field only if it was loaded from a damaged snapshot.
     return (total % (1 << 8 * snapshot.SUM_BYTES)).to_bytes(snapshot.SUM_BYTES, "little")
 
 
@@ -321,7 +325,7 @@ def _balance(balance: _Balance) -> bytes:
 
 
 def _some(records: Iterable[bytes]) -> Iterator[list[bytes]]:
-    """Full blocks of records, then one that is not full, and may be empty."""
+    """Split records into full blocks, followed by one block that is not full and may be empty."""
     records = iter(records)
     while True:
         block = list(islice(records, _BLOCK))
@@ -331,18 +335,18 @@ def _some(records: Iterable[bytes]) -> Iterator[list[bytes]]:
 
 
 def _counted(count: int, records: Iterable[bytes]) -> Iterator[bytes]:
-    """Records after their number."""
+    """The records, prefixed with their count."""
     yield _COUNT.pack(count)
     yield from (b"".join(block) for block in _some(records) if block)
 
 
 def _blocks(records: Iterable[bytes]) -> Iterator[bytes]:
-    """Records in blocks that have the form of blocks of orders, without terms."""
+    """The records in blocks with the same header as order blocks, and a terms count of 0."""
     return (_COUNTS.pack(len(block), 0) + b"".join(block) for block in _some(records))
 
 
 def _sized(records: Iterable[bytes]) -> Iterator[bytes]:
-    """Records in blocks, each after its size in bytes; the size 0 ends them."""
+    """The records in blocks, each prefixed with its size in bytes; a size of 0 marks the end."""
     for block in _some(records):
         data = b"".join(block)
         if data:

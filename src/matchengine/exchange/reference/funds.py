@@ -1,8 +1,11 @@
-"""Reserve and settle, in instruments with assets: balances, what orders hold of them, and what fills pay.
+"""Reserve and settle, in instruments with assets: balances, holds, and the payment of fills.
 
-Rules of this file.  What is locked is what open orders hold, plus what withdrawals have reserved.  A hold covers any
-split of its order into fills, so nothing falls below 0.  From the level RUNNING_FEES on, what an order has paid in
-fees is its exact total, rounded up once.
+An account must be able to pay for every fill of its resting orders, so an order locks the funds that it may need.  That
+amount is its hold.
+
+Rules of this file.  The locked balance equals the holds of open orders plus the funds reserved for withdrawals.  A hold
+covers its order however the order is split into fills, so no balance goes negative.  From the level RUNNING_FEES on, an
+order's total fee is its exact fee rounded up once, not once per fill.
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from matchengine.exchange.types import WHOLE_RATE, Rule
 
 
 class Holding(msgspec.Struct, gc=False):
-    """What an account has of an asset; ``reserved`` is the part of ``locked`` that withdrawals have."""
+    """An account's balance in one asset; ``reserved`` is the part of ``locked`` that is set aside for withdrawals."""
 
     free: int = 0
     locked: int = 0
@@ -29,7 +32,7 @@ class Holding(msgspec.Struct, gc=False):
 
 
 class Shortfall(msgspec.Struct, gc=False):
-    """What an order needs of the asset that it pays with, and what its account has available for it."""
+    """The amount that an order needs of the asset it pays with, and the amount that its account has available."""
 
     needed: int = 0
     available: int = 0
@@ -48,20 +51,20 @@ class Funds:
                 yield (account, asset), holding
 
     def held_assets(self, account: int) -> list[int]:
-        """The assets of which an account has anything."""
+        """The assets in which an account has a nonzero balance."""
         return [asset for asset, holding in self.balances.get(account, {}).items() if holding.free or holding.locked]
 
     def balance(self, account: int, asset: int) -> BalancePart:
-        """What an account has of an asset now."""
+        """An account's current free and locked balance in an asset."""
         found = self.balances.get(account, {}).get(asset) or Holding()
         return BalancePart(asset=asset, free=found.free, locked=found.locked)
 
     def spendable(self, assets: InstrumentAssets, order: Order) -> int:
-        """What is free of the asset that an order pays with."""
+        """The account's free balance in the asset that the order pays with."""
         return self.balance(order.account, paid_asset(assets, order.side)).free
 
     def post(self, account: int, asset: int, free_change: int, reserved_change: int = 0) -> None:
-        """Change a balance, apart from holds."""
+        """Change the free balance and the withdrawal reserve; the holds of orders are not affected."""
         balance = self.balances[account][asset]
         balance.free += free_change
         balance.locked += reserved_change
@@ -70,9 +73,9 @@ class Funds:
     # --- reserve ---------------------------------------------------------------------------
 
     def hold(self, assets: InstrumentAssets, order: Order, leg: Order | None) -> int:
-        """Lock what an order needs as it is now, and free the rest; returns how much more is locked.
+        """Adjust an order's hold to its current need; returns the change in the locked balance.
 
-        Only one of two OCO legs can trade, so they hold the larger of their holds, which is noted with ``order``.
+        Only one leg of an OCO pair can trade, so the pair holds the larger of the two needs, recorded on ``order``.
         """
         needed = own_hold(assets, order)
         before = order.held
@@ -89,17 +92,18 @@ class Funds:
     # --- settle ----------------------------------------------------------------------------
 
     def running_fee(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, rate: int) -> int:
-        """The fee of an order's next fill; the order notes by how much it is rounded."""
+        """The fee of an order's next fill.  The rounding is stored on the order, and credited to its next fee."""
         amount = _charged(assets, order.side, price, quantity)
         prepaid = max(order.fee_rounding, 0)
-        # The taker may have paid for this rebate with an earlier fill, and that money may have been taken out since.
+        # Cap a rebate at the fee account's free balance.  The taker may have prepaid the fee that funds the rebate
+        # through the rounding of an earlier fill, and that money may have been withdrawn since.
         max_rebate = self.balance(assets.fee_account, assets.quote).free
         fee = max(fee_of(amount, rate, prepaid), -max_rebate)
         order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)
         return fee
 
     def settle(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, fee: int) -> SettlementPart:
-        """Let an order whose hold has fallen pay for a fill, and receive what it has traded for."""
+        """Debit and credit an order's account for a fill.  The caller has already reduced the order's hold."""
         base = quantity * assets.base_per_lot
         quote = price * quantity * assets.quote_per_amount
         if order.side == BUY:
@@ -131,7 +135,10 @@ def paid_asset(assets: InstrumentAssets, side: int) -> int:
 
 
 def own_hold(assets: InstrumentAssets, order: Order) -> int:
-    """What an order holds, apart from its OCO leg; nothing for a market buy or a buy by amount."""
+    """The hold that an order needs, ignoring its OCO leg.
+
+    A market buy or a buy by amount holds funds only while it has a ``hold_price``.
+    """
     if order.oco_cancel_pending:
         return 0
     if order.side != BUY:
@@ -148,7 +155,7 @@ def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
 
 
 def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: int) -> int:
-    """The fee of one side of a trade below the level RUNNING_FEES, where each fill is rounded by itself."""
+    """The fee of one side of a trade below the level RUNNING_FEES, where each fill is rounded separately."""
     amount = _charged(assets, side, price, quantity)
     taker_fee = fee_of(amount, rules[Rule.TAKER_FEE])
     if liquidity == Liquidity.TAKER:
@@ -166,7 +173,7 @@ def _charged(assets: InstrumentAssets, side: int, price: int, quantity: int) -> 
 
 
 def cost(assets: InstrumentAssets, rate: int, notional: int, prepaid: int = 0) -> int:
-    """What a buyer pays for ticks times lots, with its fee at a rate."""
+    """The cost to a buyer of a notional (ticks times lots), including the fee at ``rate``."""
     amount = notional * assets.quote_per_amount
     if assets.is_fee_received:
         return amount
@@ -174,7 +181,7 @@ def cost(assets: InstrumentAssets, rate: int, notional: int, prepaid: int = 0) -
 
 
 def affordable(assets: InstrumentAssets, rate: int, amount: int, prepaid: int = 0) -> int:
-    """The most ticks times lots whose :func:`cost` an amount covers."""
+    """The largest notional (ticks times lots) whose :func:`cost` is covered by ``amount``."""
     if assets.is_fee_received:
         return amount // assets.quote_per_amount
     before_fee = (amount * WHOLE_RATE + prepaid) // (WHOLE_RATE + rate)

@@ -1,4 +1,8 @@
-"""A snapshot becomes the state.  The reader has checked all but the orders; ValueError for an impossible order."""
+"""Restore the state from a snapshot.
+
+A damaged snapshot must not produce a book that trades differently from the other replicas.  The reader validates
+everything except the orders.  This module validates the orders, and raises ValueError for an impossible one.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,7 @@ _MAX_NOTIONAL: Final = 2**126 - 1
 
 
 def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
-    """Load all that precedes the grants.  Like the other generators here, it yields after each record."""
+    """Load the sections before the grants.  Like the other generators here, it yields after each record."""
     accounts = state.accounts
     state.time = reader.time
     state.last_order_id = reader.last_order_id
@@ -104,7 +108,7 @@ def _load_funds(state: State, reader: ExchangeSnapshotReader) -> Iterator[None]:
 
 
 def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
-    """Load all that follows the grants."""
+    """Load the sections after the grants."""
     for instrument, start, step in reader.steps():
         state.books[instrument].rules.steps.append((start, step))
     state.last_turn = reader.turn()
@@ -133,7 +137,7 @@ def _are_legs(order: Order, leg: Order | None, level: int) -> bool:
 
 
 def _hold_again(state: State, order: Order) -> None:
-    """A snapshot has what is free, so holds come on top of that."""
+    """Recompute an order's hold.  A snapshot's free balance excludes the holds, so they are added, not deducted."""
     book = state.books[order.instrument]
     is_floating_buy = order.side == BUY and order.is_floating
     is_unbounded = book.assets and is_floating_buy and not order.price
@@ -149,7 +153,7 @@ def _hold_again(state: State, order: Order) -> None:
 
 
 def forget_history(state: State, order: Order, time: int) -> None:
-    """Let full reports say no more of an order than snapshots of all levels have."""
+    """Reset an order's history to the facts that can be rebuilt from a snapshot of any level."""
     order.quantity = order.leaves + order.cum
     order.entry_time = 0
     order.update_time = 0
@@ -163,7 +167,7 @@ def forget_history(state: State, order: Order, time: int) -> None:
     if not is_outside_book and not has_terms:
         return
     known = state.describe(order, time)
-    # It is the later one of two legs that has named the other.
+    # In an OCO pair, only the later leg named the other leg when it was entered.
     is_later_leg = 0 < order.oco_leg < order.order_id
     attributes = Attributes(
         trail=_trail_of(known.trail),
@@ -184,14 +188,14 @@ def forget_history(state: State, order: Order, time: int) -> None:
 
 
 def _trail_of(distance: int) -> Trail:
-    """The unit of a distance as :class:`Order` has it."""
+    """The unit of a trailing distance, which :class:`Order` encodes in the sign."""
     if not distance:
         return Trail.PRICE
     return Trail.TICKS if distance > 0 else Trail.PERCENT
 
 
 def _is_distance(distance: int) -> bool:
-    """Whether a stop can trail at a distance: some ticks, or less than a hundred percent."""
+    """Whether a trailing distance is valid: a number of ticks, or less than 100 %."""
     return distance != 0 and distance > -WHOLE_PRICE
 
 
@@ -237,7 +241,7 @@ def _load_hidden(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
         )
         _load_flags(order, state.level, record.flags, record.fee_rounding)
         _open(state, order)
-        # A replica with another order in a queue would trade otherwise than the rest.
+        # A replica whose queue is in a different sequence would match differently from the other replicas.
         queue = order.instrument, order.side, order.peg, order.peg_offset, order.key
         if last_turns.get(queue, 0) >= record.turn:
             raise ValueError(f"snapshot: order {order.order_id} is out of turn")
@@ -261,7 +265,7 @@ def _has_right_peg(state: State, record: HiddenRecord) -> bool:
     if peg == FOR_CLOSE:
         return not record.offset and record.display >= 0 and record.limit != 0
     if peg == AT_MARKET:
-        # In continuous trading it would have traded or expired.
+        # In continuous trading a market order fills or is cancelled at once, so none can be waiting.
         can_wait = state.level >= levels.MARKET_AUCTIONS and not state.books[record.instrument].rules.is_continuous
         has_terms = record.offset or record.display or record.limit
         return can_wait and not has_terms
@@ -279,13 +283,13 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
         for record in starmap(OrderRecord, order_layout.iter_unpack(order_records)):
             if not 0 < abs(record.key) <= MAX_INT64:
                 raise ValueError(f"snapshot: order {record.order_id}: key {record.key} stands for no price")
-            # Stops that are not active come after the other stops of their instrument.
+            # Trailing stops that are not yet active come after the other stops of their instrument.
             place = instrument, record.flags & snapshot.NOT_ACTIVE, record.key
             if place < last_place:
                 raise ValueError(f"snapshot: order {record.order_id} is out of price order")
             last_place = place
             is_crossing_ask = not are_stops and 0 < record.key <= book.best(BUY)
-            # While orders are collected, they may cross.
+            # The book may be crossed only while orders are collected for an auction.
             if is_crossing_ask and book.rules.is_continuous:
                 raise ValueError(f"snapshot: order {record.order_id} crosses the book")
             order = _queued_order(record, instrument, is_stop=are_stops)
@@ -303,7 +307,7 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
 
 
 def _queued_order(record: OrderRecord, instrument: int, *, is_stop: bool) -> Order:
-    """An order without its flags and terms.  The key is negative for a bid, and for a stop to sell."""
+    """Build an order without its flags and terms.  The key is negative for a bid and for a sell stop."""
     order = Order(
         order_id=record.order_id,
         account=record.account,
@@ -324,7 +328,7 @@ def _queued_order(record: OrderRecord, instrument: int, *, is_stop: bool) -> Ord
 
 
 def _set_inactive_stop(order: Order, level: int) -> None:
-    """Give a trailing stop that is not active the stop price that it would have at its activation price."""
+    """Give an inactive trailing stop the stop price that it would have at its activation price."""
     order.stop = trailed(order.side, order.activation, order.distance, level)
     if not order.stop or not _is_distance(order.distance):
         raise ValueError(f"snapshot: order {order.order_id} cannot follow {order.activation} at {order.distance}")
@@ -345,7 +349,8 @@ def _load_flags(order: Order, level: int, flags: int, fee_rounding: int) -> None
         return
     if not order.stop or kind not in (snapshot.TAKES_PROFIT, snapshot.NOT_ACTIVE):
         raise ValueError(f"snapshot: order {order.order_id} cannot have the flags {flags}")
-    # Both wait for a price that moves in their favour, so their keys have the sign of the other side's stops.
+    # A take-profit order and an inactive trailing stop both wait for a favourable move, so their keys have the sign of
+    # the opposite side's stops.
     order.side = opposite(order.side)
     if kind == snapshot.TAKES_PROFIT:
         order.is_take_profit = True
@@ -363,17 +368,17 @@ def _load_terms(state: State, order: Order, terms: TermsRecord | None) -> None:
         is_possible = _load_stop_terms(order, terms, state.level)
     else:
         is_possible = _load_book_terms(order, terms, state.level)
-    # Terms without any content would be a second form of a plain order, with another hash.
+    # An empty terms record would be a second encoding of a plain order, and give the same state another hash.
     if not is_possible or terms == NO_TERMS:
         raise ValueError(f"snapshot: order {order.order_id} has impossible terms")
 
 
 def _load_stop_terms(order: Order, terms: TermsRecord, level: int) -> bool:
-    """Give a stop its terms; returns whether a stop can have them."""
+    """Apply a terms record to a stop order; returns whether the terms are valid for a stop."""
     if order.activation:
         order.distance = terms.hidden
     elif terms.hidden:
-        # A stop that was reached queues at the nearest stop price, and has its own stop price in the terms.
+        # A stop that was already reached has the key that any trade triggers, so its real stop price is in the terms.
         nearest = nearest_stop(order.stop_side)
         can_be_reached = level >= levels.STOPS_KEPT_IN_AUCTIONS and order.stop == nearest
         is_own_price = terms.hidden > 0 and terms.hidden != nearest
@@ -387,7 +392,7 @@ def _load_stop_terms(order: Order, terms: TermsRecord, level: int) -> bool:
 
 
 def _load_book_terms(order: Order, terms: TermsRecord, level: int) -> bool:
-    """Give a displayed order its terms; returns whether such an order can have them."""
+    """Apply a terms record to a displayed order; returns whether the terms are valid for such an order."""
     order.leaves += terms.hidden
     is_for_any_auction = terms.choice == snapshot.AUCTION_ONLY and level >= levels.RULES_AND_LIMITS
     order.is_for_opening = terms.choice == snapshot.OPENING_ONLY and level >= levels.SEPARATE_AUCTIONS
@@ -399,10 +404,10 @@ def _load_book_terms(order: Order, terms: TermsRecord, level: int) -> bool:
 
 
 def _load_endings(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
-    # No ending comes before the time 1.
+    # The earliest valid expiry time is 1.
     last = 1, 0
     for order_id, time in _records(snapshot.ENDING, blocks):
-        # Equal states have equal bytes, so there is one order in which endings can stand.
+        # Equal states must have equal bytes, so the expiries must be sorted by time and order id.
         order = state.orders.get(order_id)
         if not order or (time, order_id) <= last:
             raise ValueError(f"snapshot: order {order_id} cannot end at {time}")
@@ -426,7 +431,7 @@ def _can_trail(order: Order, mark: int, distance: int, level: int) -> bool:
     is_plain_stop = order.stop and not order.distance and not order.is_take_profit
     if not is_plain_stop or mark <= 0 or not _is_distance(distance):
         return False
-    # The stop price follows from mark and distance, by the rounding of this level or of a lower one.
+    # The stop price must follow from the mark and the distance.  It may have been rounded at a lower level.
     rounded_down = trailed(order.side, mark, distance, level=0)
     return order.stop in (rounded_down, trailed(order.side, mark, distance, level))
 
@@ -439,7 +444,7 @@ def _load_recorded(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
         while at < len(block):
             order = _recorded_order(state, block, at)
             record = pack_recorded(order) if order else b""
-            # Packed again, it has other bytes if a part is cut short, or a bit is set that has no meaning.
+            # Repacking gives different bytes if the record is truncated or has an undefined bit set.
             is_intact = block.startswith(record, at)
             if not order or order.order_id <= last_id or not is_intact:
                 raise ValueError(f"snapshot: the recorded order after order {last_id} is impossible")
@@ -452,7 +457,7 @@ def _load_recorded(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
 
 
 def _recorded_order(state: State, block: bytes, at: int) -> Order | None:
-    """Give an open order the history in its record, and return it; None if it is not open, or the record is damaged."""
+    """Restore an open order's history and return the order; None if it is not open or the record is damaged."""
     try:
         record = HistoryRecord(*HISTORY.unpack_from(block, at))
         notional_at = at + HISTORY.size
@@ -464,7 +469,7 @@ def _recorded_order(state: State, block: bytes, at: int) -> Order | None:
     notional = int.from_bytes(block[notional_at:attributes_at], "little")
     if not order or notional > _MAX_NOTIONAL or not _is_possible_history(record):
         return None
-    # Not the record's quantity, so that a wrong one shows when the order is packed again.
+    # Derive the quantity instead of copying it, so that repacking exposes a wrong quantity in the record.
     order.quantity = order.leaves + order.cum
     order.entry_time = record.entry_time
     order.update_time = record.update_time

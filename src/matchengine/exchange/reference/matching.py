@@ -1,4 +1,9 @@
-"""Match: how an order trades with those that rest, and how it rests and ends itself."""
+"""Match: how an incoming order trades against the book, and how orders rest and end.
+
+The incoming order is the taker (the aggressor), and the resting orders are the makers.  The taker sweeps the other side
+in price-time priority, or pro rata where the instrument says so, until it is filled or is stopped by its limit, its
+funds, a collar or a price band.  Its remainder then rests or is cancelled.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +36,12 @@ from matchengine.exchange.types import (
     UpdateAction,
 )
 
-#: Scrambles the numbers from which an iceberg's next part is chosen.
+#: The multiplier of the hash that picks the size of an iceberg's next tranche.
 _MULTIPLIER: Final = 0x5851F42D
 
 
 class Reach(NamedTuple):
-    """How far a taker may trade, as keys of the makers' prices."""
+    """The four bounds on how far a taker may sweep, each as a price key of the makers' side."""
 
     collar: int
     funds: int
@@ -45,7 +50,7 @@ class Reach(NamedTuple):
 
     @property
     def last_key(self) -> int:
-        """The last key that all four bounds allow."""
+        """The key of the worst price that all four bounds allow."""
         return min(self)
 
     def reason(self, key: int, clearance: Clearance | None) -> Reason:
@@ -58,12 +63,12 @@ class Reach(NamedTuple):
 
 
 class Matching:
-    """Trades, rests and ends orders.  While an order takes, it is open, and in no queue."""
+    """Trades, rests and ends orders.  While an order is the taker, it is open but in no queue."""
 
     def __init__(self, state: State, reports: Reports) -> None:
         self._state = state
         self._reports = reports
-        #: Whether the present taker has yet to trade.
+        #: Whether the current taker's next fill is the first of its sweep.
         self._is_first_trade = False
 
     # --- resting and ending ----------------------------------------------------------------
@@ -84,7 +89,7 @@ class Matching:
         book.add(order)
 
     def leave(self, book: OrderBook, taker: Order, stopped: Reason) -> None:
-        """Let what a taker has left rest, or cancel it; ``stopped`` is what :meth:`take` has returned."""
+        """Rest or cancel a taker's remainder; ``stopped`` is the reason that :meth:`take` returned."""
         if not taker.leaves:
             return
         is_market = not (taker.price or taker.stop or taker.peg)
@@ -101,7 +106,7 @@ class Matching:
             self.rest(book, taker)
 
     def _can_wait(self, taker: Order) -> bool:
-        """Whether a taker would be in an auction that began now."""
+        """Whether a taker's remainder could take part in an auction that began now."""
         has_price = bool(taker.price) or self._state.level >= levels.MARKET_AUCTIONS
         return has_price and not taker.is_immediate and not taker.peg
 
@@ -112,7 +117,7 @@ class Matching:
             self._reports.update(UpdateAction.DELETED, order, order.shown)
 
     def lower(self, book: OrderBook, order: Order, leaves: int) -> None:
-        """Leave less of an order in its place; an iceberg shows as much as before, as long as it can."""
+        """Reduce an order to ``leaves``, keeping its priority.  An iceberg loses its hidden reserve first."""
         if not order.stop and leaves < order.shown:
             if not order.peg:
                 self._reports.update(UpdateAction.REDUCED, order, order.shown - leaves)
@@ -120,7 +125,7 @@ class Matching:
         self._state.set_leaves(order, leaves)
 
     def lower_oco_leg(self, order: Order) -> None:
-        """An order has lost quantity without a trade: leave its other OCO leg no more than the order has."""
+        """After an order was reduced without a trade, reduce its other OCO leg to at most the same quantity."""
         leg = self._state.orders.get(order.oco_leg)
         if not leg or self._state.level < levels.MATCHED_LEGS:
             return
@@ -129,13 +134,13 @@ class Matching:
             self._reports.order(leg, ExecType.RESTATED, leg.status)
 
     def cancel(self, order: Order, reason: Reason, named: int = 0) -> None:
-        """End an order that is in no queue; ``named`` is the id by which a command has asked for that."""
+        """Cancel an order that is in no queue; ``named`` is the OrigClOrdID of the request, if there was one."""
         self._state.set_leaves(order, 0)
         self._reports.order(order, ExecType.CANCELED, OrdStatus.CANCELED, reason, named=named)
         self.end_oco_leg(order)
 
     def expire(self, book: OrderBook, order: Order, reason: Reason) -> None:
-        """End a resting order whose time or auction is over."""
+        """Expire a resting order whose time in force has run out, or whose auction is over."""
         self.withdraw(book, order)
         self._state.set_leaves(order, 0)
         self._reports.order(order, ExecType.EXPIRED, OrdStatus.EXPIRED, reason)
@@ -149,7 +154,7 @@ class Matching:
             self.cancel(leg, Reason.PARTNER_DONE)
 
     def unlink(self, order: Order) -> Order | None:
-        """Part an order from its OCO leg, which is to be cancelled; returns the leg, if there is one."""
+        """Dissolve an order's OCO pair; returns the other leg, if any, which the caller must cancel."""
         if not order.oco_leg:
             return None
         leg = self._state.orders[order.oco_leg]
@@ -161,11 +166,11 @@ class Matching:
     # --- taking ----------------------------------------------------------------------------
 
     def take(self, book: OrderBook, taker: Order, limit: int, self_trade: int) -> Generator[None, None, Reason]:
-        """Trade up to a price (0: any); returns the rule for which the rest has to be cancelled, or none."""
+        """Match a taker up to ``limit`` (0: no limit); returns the reason to cancel its remainder, or NO_REASON."""
         side = opposite(taker.side)
         stopped = NO_REASON
         yield from self.cancel_outliers(book, taker, limit)
-        # What the taker does to the best prices does not move the orders that it meets.
+        # Pegs are priced once, before the sweep, so the taker's own fills do not move the pegged orders it meets.
         pegs = book.peg_prices(side, self._state.level)
         if book.first_maker(side, pegs, limit):
             stopped = yield from self._trade(book, taker, limit, self_trade, pegs)
@@ -174,7 +179,10 @@ class Matching:
         return stopped
 
     def cancel_outliers(self, book: OrderBook, taker: Order, limit: int) -> Iterator[None]:
-        """Cancel the best makers while they are beyond a band that begins no auction: they would bar all trading."""
+        """Cancel the best makers while they are priced through the band, where they would block all trading.
+
+        This applies only to an instrument whose band cancels orders instead of starting a volatility auction.
+        """
         if not book.cancels_outliers(self._state.level):
             return
         while first := book.first_maker(opposite(taker.side), [], limit):
@@ -190,16 +198,17 @@ class Matching:
         side = opposite(taker.side)
         reach = self.reach(book, taker, limit)
         last_key = reach.last_key
-        # Each price is shared pro rata only once; what is left then goes by time.
+        # Each price level is allocated pro rata only once; the remainder is then filled in time priority.
         shared_key = 0
         self._is_first_trade = True
         if self.is_barred(book, book.first_maker(side, pegs, limit, reach.band)):
             return self._meet_band(book, taker)
-        # Beyond its reach the taker meets only displayed orders, which may begin an auction.
+        # Beyond the taker's reach, only displayed orders are returned, because they can still start an auction.
         while taker.leaves and (first := book.first_maker(side, pegs, limit, last_key)):
             maker = first.order
             price = first.price
-            # The band ends all trading, the collar only this order, so the band is asked first.
+            # Check the band first: a breach can stop trading in the instrument, but the other bounds stop only this
+            # order.
             if first.key > reach.band:
                 return self._meet_band(book, taker)
             if first.key > last_key:
@@ -211,7 +220,7 @@ class Matching:
                 return Reason.INSUFFICIENT_FUNDS
             is_own = self._is_own(taker, maker, self_trade)
             is_pro_rata = book.rules[Rule.PRO_RATA] and not maker.peg and first.key != shared_key
-            # The order that has made the best price trades before the rest is shared.
+            # Top-order priority: the order that set the best price fills before the rest is allocated pro rata.
             must_share = is_pro_rata and (is_own or not _is_top(book, maker))
             if must_share:
                 shared_key = first.key
@@ -224,8 +233,8 @@ class Matching:
         return NO_REASON
 
     def _fit_budget(self, taker: Order, most: int) -> bool:
-        """Lower an order by amount to the lots that its budget is worth at the next price; whether it goes on."""
-        # An order that can buy nothing and has no fill is not filled, but cancelled.
+        """Cut an order by amount to the ``most`` lots that its budget covers; returns whether to keep matching."""
+        # Leave an order that has no fill and can afford nothing to be cancelled, rather than report it as filled.
         if not most and not taker.cum:
             return False
         if most < taker.leaves:
@@ -235,14 +244,14 @@ class Matching:
         return most > 0
 
     def _payable(self, taker: Order, price: int) -> int:
-        """How much of what it has left a taker can pay for in one fill: all, unless it buys without a hold."""
+        """The lots that a taker can pay for at ``price``: its whole remainder, unless it is a buy without a hold."""
         most = self._state.buying_power(taker)
         if most is None:
             return taker.leaves
         return min(taker.leaves, most // price)
 
     def reach(self, book: OrderBook, taker: Order, limit: int) -> Reach:
-        """How far the rules let a taker with a limit (0: none) trade."""
+        """The bounds on the sweep of a taker whose limit price is ``limit`` (0: none)."""
         is_market_buy = taker.side == BUY and not limit
         low, high = book.band()
         if clearance := self._state.clearance:
@@ -257,7 +266,7 @@ class Matching:
         )
 
     def _highest_payable_price(self, book: OrderBook, taker: Order) -> int:
-        """Below PAYABLE_ORDERS, a market buy with a minimum pays for each lot out of an equal share of the money."""
+        """Below PAYABLE_ORDERS, a market buy with a minimum quantity must afford every lot at the worst price."""
         is_paid_by_lot = taker.least and self._state.level < levels.PAYABLE_ORDERS
         if not book.assets or not is_paid_by_lot:
             return MAX_INT64
@@ -272,7 +281,7 @@ class Matching:
         return most // order.leaves if most else MAX_INT64
 
     def is_barred(self, book: OrderBook, first: PricedOrder | None) -> bool:
-        """Whether the first order that a taker meets is itself outside the band, so that the taker trades with none."""
+        """Whether the best maker is priced through the band (a bid above it, an ask below it), and blocks takers."""
         if not first or self._state.level < levels.TWO_SIDED_BANDS:
             return False
         low, high = book.band()
@@ -281,7 +290,7 @@ class Matching:
         return first.price < low
 
     def _meet_band(self, book: OrderBook, taker: Order) -> Reason:
-        """Begin a volatility auction, if the taker will be in it; otherwise why the rest of it is cancelled."""
+        """Handle a band breach: start a volatility auction, or return the reason to cancel the taker's remainder."""
         best = book.best(opposite(taker.side))
         if self._state.level >= levels.PAYABLE_ORDERS and not self._payable(taker, best):
             return Reason.INSUFFICIENT_FUNDS
@@ -289,11 +298,11 @@ class Matching:
         if takes_part or self._state.level < levels.CANCELLING_BANDS:
             self.set_phase(book, Phase.VOLATILITY_AUCTION)
             return NO_REASON
-        # A hidden order stays, and waits at a price that does not meet the other side.
+        # A pegged order is not cancelled: it rests at a price that does not cross the other side.
         return NO_REASON if taker.peg else Reason.BEYOND_BAND
 
     def set_phase(self, book: OrderBook, phase: Phase) -> None:
-        """Let an instrument have a phase, without any effect on its orders."""
+        """Change an instrument's phase, without touching its orders."""
         time = self._state.time
         level = self._state.level
         if phase != book.rules[Rule.PHASE]:
@@ -308,12 +317,12 @@ class Matching:
         return self_trade != SelfTrade.ALLOWED and self._state.accounts.have_one_owner(taker.account, maker.account)
 
     def _share(self, book: OrderBook, taker: Order, first: Order, quantity: int, self_trade: int) -> Iterator[None]:
-        """Pro rata: the orders at the best price share a taker's quantity, if they have more together."""
+        """Allocate a taker's quantity pro rata among the orders at the best price, unless it would fill them all."""
         side = book.sides[first.side]
         total = side.depth[first.price]
         if quantity >= total:
             return
-        # There can be at most MAX_SHARES of this size.
+        # This minimum allocation limits the number of fills to MAX_SHARES.
         least = max(book.rules[Rule.MIN_SHARE], (quantity + MAX_SHARES - 1) // MAX_SHARES)
         shares = []
         for maker in side.displayed.at(first.key):
@@ -322,15 +331,15 @@ class Matching:
                 shares.append((maker, share))
             yield
         for maker, share in shares:
-            # Where the fee of each fill is rounded up, the money may end before the shares do.
+            # If each fill's fee is rounded up, the funds may run out before all allocations are filled.
             payable = self._payable(taker, maker.price)
             if not payable:
                 return
             yield from self._fill(book, taker, maker, maker.price, min(share, payable))
 
     def _prevent(self, book: OrderBook, taker: Order, maker: Order, self_trade: int) -> None:
-        """Orders of one owner lose quantity instead of trading."""
-        # The choice of the newer order counts, as at Binance, Coinbase and CME.
+        """Apply self-trade prevention: cancel or decrement the orders instead of matching them."""
+        # The taker's mode decides, as at Binance, Coinbase and CME.
         taker_loss = 0
         maker_loss = 0
         if self_trade in (SelfTrade.CANCEL_NEWEST, SelfTrade.CANCEL_BOTH):
@@ -356,7 +365,7 @@ class Matching:
             self.lower_oco_leg(maker)
 
     def can_fill(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
-        """Whether a new order would trade as much at once as it must."""
+        """Whether a new order can fill its minimum quantity immediately; for FOK, that is the whole order."""
         yield from self.cancel_outliers(book, taker, taker.price)
         has_enough = yield from self._finds_enough(book, taker)
         if not has_enough:
@@ -364,7 +373,7 @@ class Matching:
         return (yield from self._can_pay(book, taker))
 
     def _can_pay(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
-        """Whether a market buy can pay for the cheapest lots that it must trade, which are there."""
+        """Whether a market buy can pay for its minimum quantity at the best offers, which are known to have enough."""
         left = self._state.buying_power(taker)
         if left is None or self._state.level < levels.PAYABLE_ORDERS:
             return True
@@ -383,7 +392,7 @@ class Matching:
         return left >= 0
 
     def _finds_enough(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
-        """Whether the orders within a taker's reach have the quantity that it must trade."""
+        """Whether the makers within a taker's reach add up to its minimum quantity."""
         side = opposite(taker.side)
         pegs = book.peg_prices(side, self._state.level)
         reach = self.reach(book, taker, taker.price)
@@ -393,7 +402,8 @@ class Matching:
         last_key = reach.last_key
         if taker.price:
             last_key = min(last_key, price_key(side, taker.price))
-        # The taker loses quantity at an order of its owner.  If that order is hidden, no earlier fill is certain.
+        # Except with CANCEL_OLDEST, meeting an order of its own owner costs the taker quantity.  If that order is
+        # hidden, no fill is certain to come before it.
         ends_at_own = taker.self_trade != SelfTrade.CANCEL_OLDEST
         hidden = 0
         for price, orders in pegs:
@@ -409,20 +419,20 @@ class Matching:
     def _finds_displayed(
         self, book: OrderBook, taker: Order, last_key: int, hidden: int
     ) -> Generator[None, None, bool]:
-        """Whether the displayed orders up to a key have what a taker must trade, with ``hidden`` lots after them."""
+        """Whether the displayed orders up to ``last_key``, then ``hidden`` lots, cover a taker's minimum quantity."""
         displayed = book.sides[opposite(taker.side)].displayed
         found = 0
         for key in displayed.ordered_keys():
             if key > last_key:
                 break
-            # The next parts of icebergs queue after all orders of their price.
+            # An iceberg's later tranches queue behind all other orders at their price.
             next_parts = 0
             for maker in displayed.at(key):
                 if not self._is_own(taker, maker, taker.self_trade):
                     found += maker.shown
                     next_parts += maker.leaves - maker.shown
                 elif taker.self_trade != SelfTrade.CANCEL_OLDEST:
-                    # The taker never gets to those parts, but lower levels have counted them.
+                    # The taker stops here and never reaches those tranches, but levels below SURE_FILLS count them.
                     if self._state.level < levels.SURE_FILLS:
                         found += next_parts
                     return found >= taker.least
@@ -435,14 +445,15 @@ class Matching:
     # --- trades ----------------------------------------------------------------------------
 
     def _fill(self, book: OrderBook, taker: Order, maker: Order, price: int, quantity: int) -> Iterator[None]:
-        """Both trade at the maker's price, which was there first."""
+        """Execute one trade between a taker and a maker at the maker's price."""
         trade_id = self._note_trade(book, price, quantity)
-        # The next trade may go the other way.
+        # Mark the stops that this trade reaches now, because the next trade may move the price back.
         if book.waiting and self._state.level >= levels.STOPS_KEPT_ALWAYS:
             yield from keep_reached_stops(book)
-            # A taker's prices only get worse, so its first and its last trade are the highest and the lowest.
+            # A sweep's prices only get worse, so its first and last trades are the extremes that trailing stops need.
+            # The last trade is handled after the sweep.
             is_extreme = self._is_first_trade and self._state.level >= levels.TRAILS_IN_SWEEPS
-            # For a stop that this trade activates, it is the first one.
+            # A trailing stop that this trade activates starts to trail from this price, even in mid-sweep.
             activates = self._state.level >= levels.LOSS_ACTIVATIONS and next_to_activate(book)
             if is_extreme or activates:
                 yield from follow_last_price(book, self._state.level)
@@ -463,7 +474,7 @@ class Matching:
         yield
 
     def cross(self, book: OrderBook, bid: Order, ask: Order, price: int) -> None:
-        """Two orders trade at the price of an auction."""
+        """Execute one trade between a bid and an ask at the auction price."""
         quantity = min(bid.shown, ask.shown)
         trade_id = self._note_trade(book, price, quantity)
         trade = Fill(trade_id=trade_id, price=price, quantity=quantity)
@@ -473,13 +484,13 @@ class Matching:
             rate = max(self._state.maker_rate(order), 0)
             self._execute(book, order, Fill(trade_id, price, quantity, Liquidity.AUCTION), rate)
         for order in (bid, ask):
-            # The update of the trade has the auction's price, which need not be the order's price.
+            # The trade's update carries the auction price and names no order, so each order needs its own update.
             if not order.peg:
                 self._reports.update(UpdateAction.REDUCED, order, quantity)
             self._take_shown(book, order, quantity)
 
     def _note_trade(self, book: OrderBook, price: int, quantity: int) -> int:
-        """Count a trade in the statistics of the day; returns its id."""
+        """Record a trade in the last price, the recent trades and the day's statistics; returns its id."""
         state = self._state
         state.last_trade_id += 1
         if state.level >= levels.MEDIAN_PRICES:
@@ -495,7 +506,7 @@ class Matching:
         price = fill.price
         quantity = fill.quantity
         state.outrun_leg(order)
-        # Before the hold falls, because the hold depends on how the fee is rounded.
+        # Compute the fee before the hold is reduced, because the new hold depends on the fee's rounding.
         fee = self._fee(book, assets, order, fill, rate) if assets else 0
         state.set_leaves(order, order.leaves - quantity)
         order.cum += quantity
@@ -520,7 +531,7 @@ class Matching:
         return fill_fee(assets, book.rules, order.side, fill.price, fill.quantity, fill.liquidity)
 
     def _book_position(self, book: OrderBook, order: Order, fill: Fill, rate: int) -> Booking | None:
-        """Add a fill to its account's position.  Without assets, its fee is only counted there, and never paid."""
+        """Add a fill to its account's position.  In an instrument without assets, the fee is recorded but not paid."""
         exact_fee = 0
         quote_fee = 0
         base_fee = 0
@@ -539,18 +550,18 @@ class Matching:
         )
 
     def _take_shown(self, book: OrderBook, maker: Order, quantity: int) -> None:
-        """A part of a resting order has traded."""
+        """Take a fill off a maker's displayed quantity, refresh an iceberg, and cancel the maker's OCO leg."""
         book.show_less(maker, quantity)
         if not maker.shown:
             book.remove(maker)
             if maker.leaves:
-                # The next part of an iceberg queues after the other orders, as at TSX and CME.
+                # A refreshed iceberg loses its time priority, as at TSX and CME.
                 self.rest(book, maker)
         self.end_oco_leg(maker)
 
 
 def _priced(book: OrderBook, peg_price: int, orders: Iterable[Order]) -> Iterator[PricedOrder]:
-    """The floating pegs that can trade while their peg has a price."""
+    """The floating pegs of one queue that can trade, each priced from ``peg_price`` and its own limit."""
     for order in orders:
         price = book.allowed(order, peg_price)
         if price:
@@ -558,7 +569,7 @@ def _priced(book: OrderBook, peg_price: int, orders: Iterable[Order]) -> Iterato
 
 
 def _collar(book: OrderBook, side: int) -> int:
-    """The key of the last price of a side at which the collar lets a market order trade."""
+    """The key of the worst price on ``side`` at which the collar lets a market order trade."""
     collar = book.rules[Rule.COLLAR]
     best = book.best(side)
     if not collar or not best:
@@ -571,12 +582,12 @@ def _top_rule(order: Order) -> Rule:
 
 
 def _is_top(book: OrderBook, order: Order) -> bool:
-    """Whether it is the order that has made the best price, and the instrument prefers that."""
+    """Whether the order has top-order priority: it set the best price, and the instrument rewards that."""
     return bool(book.rules[Rule.TOP_ORDER]) and book.rules[_top_rule(order)] == order.order_id
 
 
 def _note_top(book: OrderBook, order: Order) -> None:
-    """Note whether an order makes the best price of its side, which it may lose with its place."""
+    """Make an order the top order if it improves the best price; a top order that is requeued loses the status."""
     displayed = book.sides[order.side].displayed
     is_better = not displayed or order.key < displayed.first_key()
     if is_better:
@@ -586,7 +597,10 @@ def _note_top(book: OrderBook, order: Order) -> None:
 
 
 def _part_to_show(book: OrderBook, order: Order) -> int:
-    """What an iceberg shows; once it has traded, a seed may choose from half of that up to all."""
+    """The size of an iceberg's next tranche.
+
+    With a refresh seed, tranches after the first fill vary pseudo-randomly from half the display quantity to all of it.
+    """
     seed = book.rules[Rule.REFRESH_SEED]
     if not seed or not order.cum:
         return order.display

@@ -1,4 +1,8 @@
-"""The orders of one instrument in their queues, and the prices that follow from them."""
+"""The order book of one instrument: its queues, and the prices derived from them.
+
+Matching needs the next order in priority without a search.  Each side therefore keeps separate sorted queues for
+displayed orders, stops and hidden orders.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
 
-#: The queues of floating pegs that have a price now, each with the price that its orders have without their limits.
+#: The queues of floating pegs that currently have a price, each with that price before the orders' own limits apply.
 PegPrices: TypeAlias = list[tuple[int, Queues[Order]]]
 
 NO_TRADES: Final = DaySummary(open=0, high=0, low=0, volume=0)
@@ -49,19 +53,19 @@ class BookSide:
 
     def __init__(self) -> None:
         self.displayed: Queues[Order] = Queues()
-        #: What is shown at each price.
+        #: The displayed quantity at each price.
         self.depth: dict[int, int] = {}
-        #: The stop orders of this side, and the take-profit orders of the other side, which the same prices reach.
+        #: This side's stop orders and the other side's take-profit orders, which trigger on the same price moves.
         self.stops: Queues[Order] = Queues()
         #: The trailing stops that wait for their activation prices, by :attr:`Order.activation_side`.
         self.inactive: Queues[Order] = Queues()
-        #: The active trailing stops once more, by their marks: the first one is passed first.
+        #: A second index of the active trailing stops, by mark: a favourable move passes the first stop's mark first.
         self.trailing: Queues[Order] = Queues()
         #: The hidden orders, by peg and offset.
         self.hidden: dict[tuple[int, int], Queues[Order]] = {}
 
     def hidden_orders(self) -> Iterator[Order]:
-        """All hidden orders, in the order that snapshots have."""
+        """All hidden orders, in snapshot order."""
         for group in sorted(self.hidden):
             yield from self.hidden[group]
 
@@ -77,7 +81,7 @@ class BookSide:
 
 
 class OrderBook:
-    """The orders of an instrument.  The book keeps them, and decides nothing about them."""
+    """The orders of an instrument.  The book only stores them: the stages decide how they trade."""
 
     def __init__(self, rules: Rules) -> None:
         self.instrument = rules.instrument
@@ -86,7 +90,7 @@ class OrderBook:
         self.sides = {BUY: BookSide(), SELL: BookSide()}
         #: The open orders that end with the trading day, by their ids.
         self.day_orders: dict[int, Order] = {}
-        #: The number of the last report.
+        #: The sequence number of the instrument's last report.
         self.sequence = 0
         #: The price of the last trade.
         self.last_price = 0
@@ -107,7 +111,7 @@ class OrderBook:
     # --- queues ----------------------------------------------------------------------------
 
     def add(self, order: Order) -> None:
-        """Put an order at the end of its queue; a hidden one brings its place."""
+        """Put an order at the back of its queue.  A hidden order must already have its ``place``."""
         side = self.sides[order.side]
         if order.peg:
             queues = side.hidden.setdefault((order.peg, order.peg_offset), Queues())
@@ -146,13 +150,13 @@ class OrderBook:
         return self.sides[order.stop_side].stops
 
     def show_less(self, order: Order, quantity: int) -> None:
-        """Take a quantity from the part of a resting order that trades next."""
+        """Reduce a resting order's ``shown`` quantity, and the depth if the order is displayed."""
         order.shown -= quantity
         if not order.peg:
             self.sides[order.side].depth[order.price] -= quantity
 
     def trail(self, order: Order, mark: int, distance: int) -> None:
-        """Let a stop trail a mark, after the other stops with that mark; with the mark 0, it does not trail now."""
+        """Set a trailing stop's mark, and queue it behind other stops with that mark.  A mark of 0 ends the trail."""
         trailing = self.sides[order.side].trailing
         if order.mark:
             trailing.remove(price_key(order.side, order.mark), order.order_id)
@@ -196,23 +200,23 @@ class OrderBook:
         return low, high
 
     def pegged(self, side: int, peg: int, offset: int) -> int:
-        """The price of a peg now, or 0."""
+        """The current price of a peg with its offset, or 0 if it has none."""
         return pegged(side, peg, offset, self.best(side), self.best(opposite(side)))
 
     def allowed(self, order: Order, price: int) -> int:
-        """What a hidden order's limit and the rules make of the price of its peg; 0 for none."""
+        """A peg's price, capped by the order's limit and fitted to the ticks and price limits; 0 if there is none."""
         if not price:
             return 0
         return self.rules.allowed(limited(order.side, price, order.price), order.side)
 
     def taking_price(self, order: Order) -> int:
-        """The price up to which an order trades when it comes; 0 for any price, or if it finds none to follow."""
+        """An order's limit as a taker; 0 for a market order, and for a peg that has no reference price."""
         if not order.peg:
             return order.price
         return self.allowed(order, self.pegged(order.side, order.peg, order.peg_offset))
 
     def peg_prices(self, side: int, level: int) -> PegPrices:
-        """The prices at which floating pegs rest now: none that the displayed orders would meet."""
+        """The current prices of a side's floating pegs, capped so that they do not cross the displayed orders."""
         found: PegPrices = []
         for (peg, offset), queues in self.sides[side].hidden.items():
             price = self.pegged(side, peg, offset)
@@ -227,7 +231,7 @@ class OrderBook:
         return found
 
     def first_hidden(self, pegs: PegPrices) -> PricedOrder | None:
-        """The floating peg that trades first: the better price counts, then the further limit, then time."""
+        """The floating peg with the highest priority: by price, then by the more aggressive limit, then by time."""
         firsts = []
         for peg_price, queues in pegs:
             order = queues.first()
@@ -239,9 +243,10 @@ class OrderBook:
         return min(firsts, key=lambda each: (each.key, each.order.key, each.order.place), default=None)
 
     def first_maker(self, side: int, pegs: PegPrices, limit: int, reach: int = MAX_INT64) -> PricedOrder | None:
-        """The order of a side that a taker with a limit (0: none) meets first.
+        """The first maker on ``side`` that a taker with this limit (0: none) would trade with.
 
-        At one price, displayed orders come before hidden ones, which count only up to the key ``reach``.
+        At the same price, displayed orders have priority over hidden orders.  Hidden orders beyond the key ``reach``
+        are ignored.
         """
         if not self.rules.is_continuous:
             return None
@@ -257,7 +262,7 @@ class OrderBook:
         return None if is_beyond_limit else first
 
     def valued_at(self, order: Order, level: int) -> int:
-        """The price at which an order is held to the maximum notional, or 0."""
+        """The price at which an order is valued for the check of the maximum notional, or 0."""
         is_limit_buy = order.side == BUY and order.price
         if is_limit_buy or level < levels.MARKET_NOTIONAL:
             return order.price
@@ -281,24 +286,24 @@ class OrderBook:
         return bool(self.rules[Rule.CANCEL_BEYOND_BAND]) and level >= levels.CANCELLED_OUTLIERS
 
     def hold_price(self, order: Order) -> int:
-        """The price at which an order without a limit holds funds if it comes, or is amended, now; 0 for none."""
+        """The price at which a buy stop without a limit holds funds: its stop price; 0 without assets or a stop."""
         is_market_buy = order.side == BUY and not order.price
         return order.stop if is_market_buy and self.assets else 0
 
     # --- the day ---------------------------------------------------------------------------
 
     def plan(self, time: int, level: int) -> None:
-        """Note when the next phase begins by itself, and when the day ends."""
+        """Schedule the next automatic phase change and the end of the day."""
         self.rules.plan(time)
         self.plan_day(time, level)
 
     def plan_day(self, time: int, level: int) -> None:
-        """Note when the day ends."""
+        """Schedule the end of the day."""
         if level >= levels.TRADING_DAYS:
             self.rules.plan_day(time, has_day_orders=bool(self.day_orders))
 
     def statistics(self, time: int, level: int) -> DaySummary:
-        """What has traded on the trading day, which without sessions is the day of a time in UTC."""
+        """The statistics of the trading day.  Without sessions, that is the UTC day that contains ``time``."""
         if self._day == time // A_DAY or self._has_sessions(level):
             return self._statistics
         return NO_TRADES
@@ -307,19 +312,19 @@ class OrderBook:
         return level >= levels.TRADING_DAYS and self.rules.has_sessions
 
     def set_statistics(self, time: int, statistics: DaySummary) -> None:
-        """Replace what has traded on the day of a time."""
+        """Replace the statistics, and date them to the UTC day that contains ``time``."""
         self._day = time // A_DAY
         self._statistics = statistics
 
     def keep_trade(self, trade_id: int, price: int, quantity: int) -> None:
-        """Add a trade to the latest ones, before it sets the last price."""
+        """Add a trade to the recent trades.  Call this before :meth:`note_trade` changes the last price."""
         if self.last_price and not self.recent_trades:
             self.recent_trades.append((UNKNOWN_TRADES, self.last_price, 1))
         self.recent_trades.append((trade_id, price, quantity))
         del self.recent_trades[:-MAX_RECENT_TRADES]
 
     def note_trade(self, time: int, level: int, price: int, quantity: int) -> None:
-        """Add a trade to the day; the volume stays at the highest number that a snapshot holds."""
+        """Update the last price and the day's statistics.  The volume is capped at what a snapshot can store."""
         self.last_price = price
         before = self.statistics(time, level)
         after = DaySummary(
@@ -331,7 +336,7 @@ class OrderBook:
         self.set_statistics(time, after)
 
     def delist(self, level: int) -> None:
-        """Drop all rules.  With its sessions the day ends: no snapshot says on which date it has last traded."""
+        """Drop all rules.  A session's statistics end too, because no snapshot stores the date they belong to."""
         if self._has_sessions(level):
             self._statistics = NO_TRADES
         self.rules.delist()

@@ -1,4 +1,8 @@
-"""An order, and the arithmetic of its prices."""
+"""An order, and the arithmetic of its prices.
+
+Bids rank from high to low and asks from low to high.  So that one kind of queue serves both, a price is turned into a
+key, which is negated for bids: the lowest key always comes first.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +17,14 @@ from matchengine.exchange.codec import Attributes
 from matchengine.exchange.snapshot import PER_LOT
 from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Reason, Side, TimeInForce
 
-#: These stand in the place of a peg: for a market order that waits for the next auction, and for a limit order that
-#: waits for the closing auction.
+#: Pseudo-pegs for orders that wait outside the book: a market order that waits for the next auction, and a limit order
+#: that waits for the closing auction.
 AT_MARKET: Final = FLOATING + OrdType.MARKET
 FOR_CLOSE: Final = FLOATING + TimeInForce.AT_THE_CLOSE
-#: A whole price in the hundredths of a percent by which a stop may trail.
+#: 100 % in basis points, the unit in which a stop trails by percentage.
 WHOLE_PRICE: Final = 10_000
 
-# Python 3.11 needs ten times as long for a member of an enum as for a name, and each command asks for these often.
+# On Python 3.11, looking up an enum member takes ten times as long as a global, and every command uses these often.
 BUY: Final = int(Side.BUY)
 SELL: Final = int(Side.SELL)
 NO_REASON: Final = Reason.NONE
@@ -33,10 +37,10 @@ _HIDDEN: Final = 2
 
 # No order refers to another one, so the garbage collector need not visit a million of them.
 class Order(msgspec.Struct, gc=False):
-    """An order is displayed in the book, waits for its ``stop`` price, or is hidden because it has a ``peg``.
+    """An order, which is displayed in the book, waits for its ``stop`` price, or is hidden because it has a ``peg``.
 
-    ``price`` is its limit, or 0.  ``leaves`` is all that is left, and ``shown`` the part that trades next; an iceberg
-    shows ``display`` at a time.
+    ``price`` is the limit price, or 0.  ``leaves`` and ``cum`` are FIX's LeavesQty and CumQty.  ``shown`` is the part
+    of ``leaves`` that can trade next; an iceberg shows tranches of ``display``.
     """
 
     order_id: int
@@ -49,7 +53,7 @@ class Order(msgspec.Struct, gc=False):
     cum: int = 0
     shown: int = 0
     display: int = 0
-    #: An order with a lower place is earlier in its queue.
+    #: Time priority: an order with a lower place is earlier in its queue.
     place: int = 0
     self_trade: int = 0
     expire_time: int = 0
@@ -57,43 +61,44 @@ class Order(msgspec.Struct, gc=False):
     is_for_day: bool = False
     is_for_auction: bool = False
     is_for_opening: bool = False
-    #: The id of the order that is cancelled if this one trades, is triggered or ends, and the other way round.
+    #: The id of the other OCO leg.  When either leg trades, is triggered or ends, the other is cancelled.
     oco_leg: int = 0
-    #: Whether that has happened to the other leg, so that this leg is about to be cancelled.
+    #: Whether the other leg has traded, been triggered or ended, so that this leg is about to be cancelled.
     oco_cancel_pending: bool = False
 
-    #: What is locked for it, or for it and its OCO leg together.
+    #: The funds locked for this order, or for this order and its OCO leg together.
     held: int = 0
     #: The price at which a buy without a limit holds funds while it waits.
     hold_price: int = 0
-    #: The millionths of a unit by which its fees so far were rounded up.  They count towards its next fee.
+    #: By how much the fees so far were rounded up, in millionths of a unit.  This is credited to the next fee.
     fee_rounding: int = PER_LOT
 
-    # These count only while a new order takes.
-    #: Whether what is left then is cancelled.
+    # The next three fields matter only while a new order is the taker.
+    #: Whether the remainder is cancelled instead of resting.
     is_immediate: bool = False
-    #: What it must trade at once, or else nothing.
+    #: The minimum quantity (FIX's MinQty): unless this much can fill immediately, nothing trades.
     least: int = 0
-    #: The ticks times lots that an order by amount has left.
+    #: The notional, in ticks times lots, that an order by amount has left to trade.
     budget: int | None = None
 
     stop: int = 0
-    #: Whether the stop price was reached before the order could be triggered: then any price triggers it.
+    #: Whether the stop price was reached while the order could not yet be triggered.  Any price then triggers it.
     is_reached: bool = False
     is_take_profit: bool = False
-    #: For a trailing stop: ticks or, below 0, hundredths of a percent; and the best price since it has been active.
+    #: For a trailing stop: the distance, in ticks if positive and in basis points if negative, and the mark, which is
+    #: the most favourable price since the stop became active.
     distance: int = 0
     mark: int = 0
-    #: The price for which a trailing stop waits before it is active, or 0.
+    #: The price at which a trailing stop becomes active; 0 once it is active.
     activation: int = 0
-    #: Whether that price is on the side of a loss.
+    #: Whether the activation price is reached by an adverse move instead of a favourable one.
     waits_for_loss: bool = False
 
     #: A floating Peg, AT_MARKET or FOR_CLOSE.
     peg: int = 0
     peg_offset: int = 0
 
-    # The rest is for full reports.  Only two rules read it: a REPLACE may keep the choices in ``flags``, and the
+    # The remaining fields are for full reports.  Only two rules read them: a REPLACE may inherit ``flags``, and the
     # limits on open stops and OCO pairs count orders by ``ord_type`` and ``attributes``.
     quantity: int = 0
     entry_time: int = 0
@@ -101,16 +106,16 @@ class Order(msgspec.Struct, gc=False):
     ord_type: int = OrdType.LIMIT
     time_in_force: int = TimeInForce.GTC
     flags: int = 0
-    #: The ticks times lots of all fills; None if a fill is not known.
+    #: The total notional of the fills, in ticks times lots; None if a fill is not known.
     notional: int | None = 0
     attributes: Attributes | None = None
 
     @property
     def pays_as_it_goes(self) -> bool:
-        """Whether it is a buy that holds nothing while it takes, and pays for each fill out of the free balance.
+        """Whether this is a buy that has no hold as a taker, and pays for each fill out of the free balance.
 
-        A buy by amount does so even with a limit.  A hold at the limit would be more than the amount, so an account
-        could not spend its whole balance.
+        Market buys do so, and buys by amount even if they have a limit.  A hold at the limit price would exceed the
+        amount, so an account could not spend its whole balance.
         """
         return self.side == BUY and (not self.price or self.budget is not None)
 
@@ -126,20 +131,20 @@ class Order(msgspec.Struct, gc=False):
 
     @property
     def stop_side(self) -> int:
-        """The side among whose stops it waits: a take-profit order is reached like a stop of the other side."""
+        """The side whose stop queue holds the order: a take-profit order triggers like a stop of the other side."""
         return opposite(self.side) if self.is_take_profit else self.side
 
     @property
     def activation_side(self) -> int:
-        """The side among whose inactive stops it waits: BUY for falling prices, and SELL for rising ones."""
+        """The side whose inactive queue holds the order: BUY if a falling price activates it, SELL if a rising one."""
         return opposite(self.side) if self.waits_for_loss else self.side
 
     @property
     def key(self) -> int:
-        """The number by which it queues among orders of its kind, the lowest first.
+        """The order's sort key in its queue; the lowest key comes first.
 
-        In the book that is the better price, among hidden orders the further limit, among stops the nearer stop price
-        or activation price.
+        Displayed orders sort by the better price, hidden orders by the more aggressive limit, and stops by the stop
+        price or activation price that the market reaches first.
         """
         if self.activation:
             return price_key(self.activation_side, self.activation)
@@ -154,7 +159,7 @@ class Order(msgspec.Struct, gc=False):
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """The order of mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
+        """The sort key for mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
         if self.stop:
             queue = self.activation_side if self.activation else -self.stop_side
             return _STOP, self.instrument, queue, self.key, self.place
@@ -163,7 +168,7 @@ class Order(msgspec.Struct, gc=False):
 
 
 def by_rank(orders: Iterable[Order]) -> Generator[None, None, Iterator[Order]]:
-    """Resting orders by the ranks that they have now; through a heap, because a sort could not pause."""
+    """Sort resting orders by their current rank.  This uses a heap, because ``sorted`` could not pause."""
     heap: list[tuple[tuple[int, ...], Order]] = []
     for order in orders:
         heapq.heappush(heap, (order.rank, order))
@@ -173,7 +178,10 @@ def by_rank(orders: Iterable[Order]) -> Generator[None, None, Iterator[Order]]:
 
 
 def can_pair(waits: bool, other_waits: bool, level: int) -> bool:
-    """Whether two orders can be OCO legs, by which of them wait.  Two in the book could both be part of one fill."""
+    """Whether two orders can be OCO legs, given which of them are untriggered stops.
+
+    At least one must be, because a single sweep could fill two legs that both rest in the book.
+    """
     if waits and other_waits:
         return level >= levels.TWO_STOP_LEGS
     return waits or other_waits
@@ -185,7 +193,7 @@ def opposite(side: int) -> int:
 
 
 def price_key(side: int, price: int) -> int:
-    """A number that is lower for the price that is better among the orders of a side."""
+    """The sort key of a price: on either side, a better price has a lower key."""
     return -price if side == BUY else price
 
 
@@ -195,7 +203,7 @@ def nearest_stop(side: int) -> int:
 
 
 def pegged(side: int, peg: int, offset: int, own: int, other: int) -> int:
-    """The price of a pegged order by the best prices of both sides (0: none), or 0 if there is none."""
+    """The price of a peg, given the best prices of its own and the other side (0: none); 0 if it has no price."""
     base = _reference_price(side, peg % FLOATING, own, other)
     price = base + offset
     is_price = base and 0 < price <= MAX_INT64
@@ -209,25 +217,25 @@ def _reference_price(side: int, peg: int, own: int, other: int) -> int:
     if peg == Peg.MARKET:
         return other
     if peg == Peg.MIDPOINT and own and other:
-        # Half a tick is rounded away from the other side, so that two such orders do not cross.
+        # Round a half tick to the passive side, so that a midpoint buy and a midpoint sell do not cross.
         half = abs(own - other) // 2
         return own + half if side == BUY else own - half
     return 0
 
 
 def limited(side: int, price: int, limit: int) -> int:
-    """A price, held back by an order's limit (0: none)."""
+    """A price, capped by an order's limit (0: none)."""
     if not limit:
         return price
     return min(price, limit) if side == BUY else max(price, limit)
 
 
 def trailed(side: int, mark: int, distance: int, level: int) -> int:
-    """The stop price at a distance from a mark, or 0 if there is none."""
+    """The stop price that trails ``mark`` by ``distance``, or 0 if that is not a valid price."""
     ticks = distance
     if distance < 0:
         ticks, rest = divmod(mark * -distance, WHOLE_PRICE)
-        # Rounded down, a distance would trigger before the price has moved that far, or even at the mark itself.
+        # A distance that is rounded down would trigger the stop too early, possibly at the mark itself.
         if rest and level >= levels.ROUNDED_UP_TRAILS:
             ticks += 1
     stop = mark + ticks if side == BUY else mark - ticks

@@ -1,4 +1,8 @@
-"""Match, third part: what becomes of the orders when a phase begins, and when the day ends."""
+"""Match, third part: phase changes, auctions and the end of the trading day.
+
+Orders that are collected outside continuous trading may cross, and some orders are valid for one auction or one day
+only.  A phase change may therefore have to uncross the book, expire orders, and admit the orders for the close.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ _CLOSING: Final = (Phase.CLOSING_AUCTION,)
 
 
 class Phases:
-    """Auctions, and the orders that are only for one of them."""
+    """Runs phase changes and auctions, and handles the orders that are valid for one auction only."""
 
     def __init__(self, state: State, reports: Reports, matching: Matching) -> None:
         self._state = state
@@ -31,11 +35,11 @@ class Phases:
         self._matching = matching
 
     def begin(self, book: OrderBook, phase: Phase) -> Iterator[None]:
-        """Begin a phase, also one that the instrument is in."""
+        """Begin a phase, which may be the phase that the instrument is already in."""
         level = self._state.level
         before = book.rules[Rule.PHASE]
         is_close = phase == Phase.CLOSED
-        # Orders that were collected cross the book.  But a pre-open is no auction that the close could end.
+        # Closing uncrosses the collected orders, except from the pre-open, which is not an auction yet.
         is_called_off = before == Phase.PRE_OPEN and level >= levels.SCHEDULED_UNCROSSINGS
         ends_auction = is_close and book.rules.accepted.ord_types and not is_called_off
         must_cross = phase == Phase.CONTINUOUS or ends_auction
@@ -55,7 +59,7 @@ class Phases:
             yield from self.end_day(book)
 
     def pass_time(self, book: OrderBook) -> Iterator[None]:
-        """Let the next thing happen that is due.  The close ends the day itself, after its auction."""
+        """Process the instrument's next timed event.  A close ends the day itself, after its auction."""
         rules = book.rules
         time = self._state.time
         if self._state.level >= levels.SCHEDULED_UNCROSSINGS and rules.is_close_due(time):
@@ -78,12 +82,12 @@ class Phases:
             self._matching.set_phase(book, Phase.CLOSED)
             yield from self.end_day(book)
         yield from self.begin(book, Phase.CLOSED)
-        # Other daily times may have passed since the close.
+        # Other daily phase changes may have become due since the close, so resume the schedule from the close.
         if not rules[Rule.CALENDAR]:
             rules[Rule.DUE] = close
 
     def end_day(self, book: OrderBook) -> Iterator[None]:
-        """Let the orders for the day expire.  The statistics of an instrument that has closed stay until it opens."""
+        """Expire the day orders, and reset the statistics.  A closed instrument keeps its statistics until it opens."""
         state = self._state
         for order in (yield from by_rank(book.day_orders.values())):
             # An order may have ended already, together with its OCO leg.
@@ -95,12 +99,12 @@ class Phases:
         book.plan_day(state.time, state.level)
 
     def _uncross(self, book: OrderBook) -> Iterator[None]:
-        """Let all orders that cross trade at one price; who trades is decided by price and time, as always."""
+        """Uncross the book: all crossing orders trade at the auction price, in price-time priority."""
         result = yield from auction_result(self._state, book)
         if self._state.level >= levels.PAYABLE_ORDERS:
             yield from self._cut_to_allowances(book, result)
         else:
-            # Each cut changes the demand, and so perhaps the price.
+            # Reducing a market buy lowers the demand and may move the price, so repeat until nothing is reduced.
             while result.price and (yield from self._cut_market_buys(book, result.price)):
                 result = yield from auction_result(self._state, book)
         price = result.price
@@ -117,13 +121,14 @@ class Phases:
             yield
 
     def _cut_to_allowances(self, book: OrderBook, result: AuctionResult) -> Iterator[None]:
-        """Leave each market buy what it has counted for at the auction's price."""
+        """Reduce each market buy to the quantity that it was counted for at the auction price."""
         price = result.price
         bids = book.sides[BUY]
         if not price or not bids.at_market():
             return
-        # A lot that cannot be paid for at a higher price comes after the bids that can, or they would stay crossed.
-        # So a market buy is only sure of the lots that it can pay for at the lowest limit above the auction's price.
+        # Limit bids above the auction price must fill, or the book would stay crossed.  So a market buy has priority
+        # only for the lots that it could also pay for at the lowest of those limits.  Its other lots get the volume
+        # that is left after those bids.
         room = result.quantity
         next_limit = price
         for order in takewhile(lambda order: order.price > price, bids.displayed):
@@ -148,7 +153,7 @@ class Phases:
             yield
 
     def _cut_market_buys(self, book: OrderBook, price: int) -> Generator[None, None, bool]:
-        """Below PAYABLE_ORDERS: leave each market buy what it may buy at a price; whether any has lost quantity."""
+        """Below PAYABLE_ORDERS: reduce each market buy to what it may buy at ``price``; returns whether any shrank."""
         assets = book.assets
         is_cut = False
         for order in list(book.sides[BUY].at_market()):
@@ -167,7 +172,7 @@ class Phases:
         return is_cut
 
     def _cut(self, book: OrderBook, order: Order, price: int, leaves: int, reason: Reason) -> None:
-        """Lower a market buy to ``leaves``, and let it hold funds for them at a price."""
+        """Reduce a market buy to ``leaves``, and hold funds for that quantity at ``price``."""
         order.hold_price = price if book.assets else 0
         if not leaves:
             self._matching.withdraw(book, order)
@@ -185,7 +190,7 @@ class Phases:
                 yield
 
     def _end_auction_orders(self, book: OrderBook, phase: Phase) -> Iterator[None]:
-        """End the orders that were only for another auction; at the close, also the orders that wait for one."""
+        """Expire the orders for auctions other than ``phase``; at the close, also waiting at-the-close orders."""
         waiting = book.for_close() if phase == Phase.CLOSED else ()
         ending = []
         for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed, waiting):
@@ -198,7 +203,7 @@ class Phases:
             yield
 
     def _admit(self, book: OrderBook) -> Iterator[None]:
-        """Put the orders that have waited for the closing auction into the book, after the other orders."""
+        """Move the orders that have waited for the closing auction into the book, behind the orders at their prices."""
         while order := next(book.for_close(), None):
             book.remove(order)
             order.peg = 0

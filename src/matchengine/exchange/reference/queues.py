@@ -1,4 +1,7 @@
-"""Queues in the order of their keys: the price levels of a book, stop prices, and times."""
+"""FIFO queues sorted by key, for price levels, stop prices and expiry times.
+
+Matching needs the first item quickly, and a cancellation must remove any item without a scan.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,13 @@ from typing import Final, Generic, TypeVar
 
 _Item = TypeVar("_Item")
 
-#: The keys are sorted in blocks of at most this size, because an insertion into one long list would move them all.
+#: The sorted keys are split into blocks of at most this size, so that an insertion shifts one block, not all keys.
 _BLOCK: Final = 512
 _LAST: Final = itemgetter(-1)
 
 
 class Queues(Generic[_Item]):
-    """The lowest key comes first, and within a key the item that came first.  Each item has a number as its name."""
+    """Items sorted by key, and in arrival order within a key.  Each item is identified by an integer ``name``."""
 
     __slots__ = ("_blocks", "_queues")
 

@@ -1,4 +1,8 @@
-"""An instrument gets other units: the next one takes over all that it has."""
+"""Relist an instrument with a new tick size or lot size.
+
+Prices and quantities are stored as whole ticks and lots, so they change their meaning with the units.  A new instrument
+therefore replaces the old one, and takes over its rules, positions and statistics in the new units.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +18,10 @@ from matchengine.exchange.types import MAX_INT64, Rule, Unit
 
 
 def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Generator[None, None, bool]:
-    """Add the next book, and delist the old one; False, and no change, if a rule, a limit or a position does not fit.
+    """Add the successor's book, and delist the old book.
 
-    The prices and the volume of the day are rounded.
+    Returns False, and changes nothing, if a rule, a limit or a position cannot be expressed in the new units.  The last
+    price and the day's statistics are rounded.
     """
     multipliers, divisors = units
     misfits: list[int] = []
@@ -32,7 +37,7 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
 
     rules = [(rule, exact(value, RULE_UNITS.get(Rule(rule), Unit.NONE))) for rule, value in old.rules.in_force()]
     steps = [(exact(start, Unit.TICKS), exact(step, Unit.TICKS)) for start, step in old.rules.steps]
-    # All positions, because each keeps its place among them.
+    # Rebuild the whole dictionary, so that each converted position keeps its place in the order of insertion.
     positions = {}
     for (account, instrument), position in state.accounts.positions.items():
         if instrument != old.instrument:

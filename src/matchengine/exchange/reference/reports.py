@@ -1,4 +1,8 @@
-"""Report: what a batch has caused, as reports, full reports and book updates."""
+"""Report: the output of a batch, for its three audiences.
+
+The sender gets execution reports in the response.  If the batch is recorded, full reports add the order's details and
+balances, and book updates feed the market data.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ from matchengine.exchange.types import (
     UpdateAction,
 )
 
-#: How many different positions the field of a full report can hold.
+#: The number of distinct values that the position field of a full report can hold.
 _POSITIONS: Final = 256**POSITION_BYTES
 #: The value of the unused field of a book update.
 _RESERVED: Final = 0
@@ -62,7 +66,7 @@ class Fill(msgspec.Struct, gc=False):
 
 _NO_FILL: Final = Fill()
 _NO_SHORTFALL: Final = Shortfall()
-#: Stands for the order in a report that is about none.
+#: A placeholder for reports that do not refer to an order.
 _NO_ORDER: Final = Order(
     order_id=0,
     account=0,
@@ -77,7 +81,7 @@ _NO_ORDER: Final = Order(
 
 
 class Reports:
-    """Collects what a batch causes.  ``position`` is the number of the current command within its batch."""
+    """Collects the output of a batch.  ``position`` is the index of the current command within the batch."""
 
     def __init__(self, state: State, *, is_recorded: bool) -> None:
         self._state = state
@@ -86,7 +90,7 @@ class Reports:
         self.begin(0)
 
     def begin(self, index: int) -> None:
-        """Begin with the batch of a log entry."""
+        """Start collecting for the batch of the log entry at ``index``."""
         self.position = 0
         self._index = index
         self._notices: tuple[bytes, ...] = ()
@@ -94,16 +98,16 @@ class Reports:
         self._full_reports: list[bytes] = []
         self._updates: list[bytes] = []
         self._phases: list[tuple[int, int]] = []
-        #: The sequences of instruments that this batch has moved, as they were before it.
+        #: For each instrument that this batch has reported on, its sequence number before the batch.
         self._sequences: dict[int, int] = {}
 
     def end_notices(self) -> None:
-        """Set the reports so far aside: they have come about by time, and are no part of the response."""
+        """Set the reports so far aside as notices: timed events caused them, so they are not part of the response."""
         self._notices = answer_in_chunks(self._reports, self._state.time)
         self._reports = []
 
     def finish(self) -> BatchOutcome:
-        """Hand out what the batch has caused."""
+        """Return the output of the batch, and reset the collector."""
         books = self._state.books
         sequences = [(instrument, before, books[instrument].sequence) for instrument, before in self._sequences.items()]
         outcome = BatchOutcome(
@@ -129,12 +133,12 @@ class Reports:
         named: int = 0,
         fill: Fill = _NO_FILL,
     ) -> None:
-        """Tell what has become of an order; ``named`` is the id by which a command has asked for that."""
+        """Write an execution report for an order; ``named`` is the OrigClOrdID of the request, if there was one."""
         order.update_time = self._state.time
-        # An order that is cancelled or expires keeps its last quantity.
+        # A cancelled or expired order keeps its last OrderQty.
         if order.leaves or status == OrdStatus.FILLED:
             order.quantity = order.leaves + order.cum
-        # With more keywords, CPython would build a dictionary for each call.
+        # The first two arguments are positional: with more keywords, CPython would build a dictionary for each call.
         report = ReportRecord(
             exec_type,
             status,
@@ -158,7 +162,7 @@ class Reports:
         self._write(report, order, sequence, fill, balance)
 
     def fee(self, account: int, payer: Order, trade_id: int, paid: SettlementPart) -> None:
-        """Tell the fee account what it has got of a fill.  No response has this, and no instrument counts it."""
+        """Report a fill's fee to the fee account, outside the response and the instrument's sequence numbers."""
         state = self._state
         sequence = state.accounts.next_sequence(account)
         if self._is_recorded:
@@ -193,7 +197,7 @@ class Reports:
         self._write(report, _NO_ORDER, self._number(command.instrument, command.account))
 
     def reject(self, command: DecodedCommand, reason: Reason, shortfall: Shortfall = _NO_SHORTFALL) -> None:
-        """Reject a command that is not about an open order; ``shortfall`` counts for INSUFFICIENT_FUNDS."""
+        """Reject a command that is not about an open order; ``shortfall`` is used only for INSUFFICIENT_FUNDS."""
         report = ReportRecord(
             exec_type=ExecType.REJECTED,
             ord_status=OrdStatus.REJECTED,
@@ -208,7 +212,7 @@ class Reports:
         )
         order = _NO_ORDER
         if command.type == CommandType.NEW:
-            # The full report repeats what was asked for.
+            # The full report echoes the fields of the rejected order.
             order = replace(
                 _NO_ORDER,
                 quantity=command.quantity,
@@ -249,7 +253,7 @@ class Reports:
         self._write(_with_shortfall(report, shortfall), order)
 
     def status(self, order: Order, index: int) -> bytes:
-        """The full report that tells the state of an open order."""
+        """The full report that answers an order status request for an open order."""
         report = ReportRecord(
             exec_type=ORDER_STATUS,
             ord_status=order.status,
@@ -265,14 +269,14 @@ class Reports:
         return self._full(report, order, sequence=0, index=index, time=order.update_time).pack()
 
     def _balance(self, order: Order) -> BalancePart | None:
-        """What the account has of the asset that an order pays with; None in an instrument without assets."""
+        """The account's balance in the asset that the order pays with; None in an instrument without assets."""
         assets = self._state.books[order.instrument].assets
         if not assets:
             return None
         return self._state.funds.balance(order.account, paid_asset(assets, order.side))
 
     def _number(self, instrument: int, account: int) -> int:
-        """Count a report that is no rejection; returns its sequence among the reports of its account."""
+        """Advance the instrument's and the account's sequence numbers; returns the account's.  Rejections take none."""
         state = self._state
         if state.level < levels.SEQUENCES:
             return 0
@@ -291,7 +295,7 @@ class Reports:
         fill: Fill = _NO_FILL,
         balance: BalancePart | None = None,
     ) -> None:
-        """Add a report to the response, and its full report to the record."""
+        """Add a report to the response, and keep its full report if the batch is recorded."""
         self._reports.append(report.pack())
         if report.reason:
             self.reasons[int(report.reason)] += 1
@@ -335,12 +339,12 @@ class Reports:
     # --- market data -----------------------------------------------------------------------
 
     def update(self, action: UpdateAction, order: Order, quantity: int, trade_id: int = 0) -> None:
-        """Tell how a displayed order has changed."""
+        """Publish a change of a displayed order."""
         if self._is_recorded:
             self._updates.append(pack_update(action, order, quantity, trade_id))
 
     def trade_beside_book(self, action: UpdateAction, side: int, instrument: int, fill: Fill) -> None:
-        """Tell a trade that names no order: a trade in an auction, or with a hidden order."""
+        """Publish a trade that names no order: an auction trade, or a trade with a hidden order."""
         if self._is_recorded:
             order_id = 0
             self._updates.append(
@@ -350,7 +354,7 @@ class Reports:
             )
 
     def phase(self, instrument: int, phase: int) -> None:
-        """Tell that an instrument has another phase."""
+        """Publish an instrument's change of phase."""
         if self._is_recorded:
             self._phases.append((instrument, int(phase)))
 
@@ -363,7 +367,7 @@ def pack_update(action: UpdateAction, order: Order, quantity: int, trade_id: int
 
 
 def _with_shortfall(rejection: ReportRecord, shortfall: Shortfall) -> ReportRecord:
-    """A rejection for funds has no fill, so the three fields of a fill hold what was needed and what was available."""
+    """Put the funds needed and available into an INSUFFICIENT_FUNDS rejection, in its three unused fill fields."""
     if rejection.reason != Reason.INSUFFICIENT_FUNDS:
         return rejection
     trade_id, last_px, last_qty = shortfall_fields(shortfall.needed, shortfall.available)
@@ -371,8 +375,8 @@ def _with_shortfall(rejection: ReportRecord, shortfall: Shortfall) -> ReportReco
 
 
 def _with_booking(report: FullReport, booking: Booking) -> FullReport:
-    """The report of a fill with its fee, rounded up to whole ticks times lots, and the position after it."""
-    # The position wraps around, because the record has no more bits.  Only a damaged snapshot gets that far.
+    """Add the fee, rounded up to a whole unit of notional, and the resulting position to a fill's report."""
+    # Wrap the position around to fit its field.  Only a position from a damaged snapshot can be that large.
     position = (booking.position + _POSITIONS // 2) % _POSITIONS - _POSITIONS // 2
     fee = fee_of(booking.exact_fee, rate=1)
     return replace(report, fee=fee, fee_rounding=fee * WHOLE_RATE - booking.exact_fee, position=position)

@@ -1,4 +1,8 @@
-"""The rules of an instrument: its phases, its tick table, and the limits of its orders."""
+"""The rules of an instrument: its phase schedule, its tick table, and its limits on price, quantity and notional.
+
+Operators set each rule as one integer.  This module derives from those values when the next phase is due, and which
+prices and quantities an order may have.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +14,11 @@ from matchengine.exchange.reference.orders import BUY, NO_REASON
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Phase, Reason, Rule
 
-#: The rules by which phases begin every day.
+#: The rules that give the time of day at which a phase begins.
 DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 _INSTANTS: Final = (Rule.DUE, Rule.DAY_END)
 
-# Each order is held to these rules, and a name is much faster than a member of an enum.
+# Every order is checked against these rules, and a global is much faster to look up than an enum member.
 _LOW_PRICE: Final = int(Rule.LOW_PRICE)
 _HIGH_PRICE: Final = int(Rule.HIGH_PRICE)
 _MIN_QUANTITY: Final = int(Rule.MIN_QUANTITY)
@@ -24,7 +28,7 @@ _MAX_AMOUNT: Final = int(Rule.MAX_AMOUNT)
 
 
 class _PhaseChange(NamedTuple):
-    """A phase that begins by itself.  Of two at the same time, the phase with the higher rule counts."""
+    """A scheduled phase change.  If two have the same time, the change with the higher rule number wins."""
 
     time: int
     #: 0 for the end of a volatility auction.
@@ -35,8 +39,9 @@ class _PhaseChange(NamedTuple):
 class Rules:
     """``rules[rule]`` is the value of a rule, or 0.
 
-    ``is_continuous``, ``is_delisted`` and ``accepted`` follow from the phase.  The rules keep themselves in two indexes
-    of all instruments: ``schedule``, by the time at which they next begin a phase or end the day, and ``anonymous``.
+    ``is_continuous``, ``is_delisted`` and ``accepted`` are derived from the phase.  Setting a rule also updates two
+    indexes that all instruments share: ``schedule``, sorted by the next phase change or end of day, and the set of
+    ``anonymous`` instruments.
     """
 
     def __init__(self, instrument: int, schedule: Queues[Rules], anonymous: set[int]) -> None:
@@ -44,9 +49,9 @@ class Rules:
         self._schedule = schedule
         self._anonymous = anonymous
         self._values = [0] * (max(Rule) + 1)
-        #: The tick table, as (from price, step).
+        #: The tick table, as (first price of the range, tick size).
         self.steps: list[tuple[int, int]] = []
-        #: Whether the end of the day that a calendar has made due is a close.
+        #: Whether the end of day that a calendar has scheduled also closes the instrument.
         self.is_closing = False
         self[Rule.PHASE] = 0
 
@@ -70,16 +75,16 @@ class Rules:
 
     @property
     def due(self) -> int:
-        """When a phase begins or the day ends next, or 0."""
+        """The time of the next phase change or end of day, or 0."""
         return lowest(self[Rule.DUE], self[Rule.DAY_END])
 
     @property
     def has_sessions(self) -> bool:
-        """Whether the trading day has an end of its own, which need not be midnight."""
+        """Whether a closing time or a calendar ends the trading day, instead of midnight UTC."""
         return bool(self[Rule.CLOSED_AT] or self[Rule.CALENDAR])
 
     def _turn(self) -> int:
-        """The key in the schedule.  Of instruments that are due at the same time, the older one comes first."""
+        """The key in the schedule: by due time, and then by instrument number."""
         return self.due * MAX_INSTRUMENTS + self.instrument
 
     def in_force(self) -> list[tuple[int, int]]:
@@ -87,7 +92,7 @@ class Rules:
         return [(rule, value) for rule, value in enumerate(self._values) if value]
 
     def delist(self) -> None:
-        """Drop all rules; the phase stays as it is from now on."""
+        """Drop all rules, and set the phase to DELISTED for good."""
         for rule, _ in self.in_force():
             self[rule] = 0
         self[Rule.PHASE] = Phase.DELISTED
@@ -96,19 +101,19 @@ class Rules:
     # --- phases ----------------------------------------------------------------------------
 
     def begin_phase(self, phase: Phase, time: int) -> None:
-        """Set the phase, and when it ends if it does so by itself."""
+        """Set the phase and, for a timed volatility auction, its end."""
         self[Rule.PHASE] = int(phase)
         duration = self[Rule.AUCTION_TIME]
         ends_by_itself = phase == Phase.VOLATILITY_AUCTION and 0 < duration <= MAX_INT64 - time
         self[Rule.AUCTION_END] = time + duration if ends_by_itself else 0
 
     def plan(self, time: int) -> None:
-        """Note when the next phase begins by itself: a day after it last did."""
+        """Schedule the next automatic phase change: the earliest daily time, or the end of a volatility auction."""
         daily_times = [self._next_time(rule, time) for rule in DAILY]
         self[Rule.DUE] = lowest(*daily_times, self[Rule.AUCTION_END])
 
     def plan_day(self, time: int, *, has_day_orders: bool) -> None:
-        """Note when the day ends by itself: at the close, or without sessions at midnight, if an order waits for it."""
+        """Schedule the end of the day: at the close or, without sessions, at midnight if there are day orders."""
         if self[Rule.CALENDAR]:
             self[Rule.DAY_END] = 0
         elif self[Rule.CLOSED_AT]:
@@ -119,13 +124,13 @@ class Rules:
             self[Rule.DAY_END] = 0
 
     def is_close_due(self, time: int) -> bool:
-        """Whether the instrument should have closed by a time; nothing but a command ends a halt."""
+        """Whether the scheduled close is due at ``time``.  A halted instrument stays halted until a command ends it."""
         ends_with_close = self.is_closing if self[Rule.CALENDAR] else bool(self[Rule.CLOSED_AT])
         has_day_ended = 0 < self[Rule.DAY_END] <= time
         return ends_with_close and has_day_ended and self[Rule.PHASE] != Phase.HALTED
 
     def due_phase(self, time: int) -> Phase:
-        """The last phase that should have begun by a time; nothing but a command ends a halt."""
+        """The latest phase that should have begun by ``time``.  Only a command ends a halt."""
         if self[Rule.PHASE] == Phase.HALTED:
             return Phase.HALTED
         changes = []
@@ -138,25 +143,25 @@ class Rules:
                 phase = Phase(rule - Rule.CONTINUOUS_AT)
                 changes.append(_PhaseChange(time=self._last_time(rule, time), rule=rule, phase=phase))
         missed = [change for change in changes if change.time >= self[Rule.DUE]]
-        # Only the latest one.  Phases that have passed while there was no leader are left out.
+        # Several changes may have been missed while there was no leader.  Skip all but the latest.
         return max(missed).phase if missed else Phase.CONTINUOUS
 
     def _next_time(self, rule: Rule, time: int) -> int:
-        """When the phase of a rule begins next, or 0."""
+        """The next time at which a daily rule's phase begins, or 0."""
         # The next day may exceed 64 bits if a leader's clock is far ahead.
         if not self[rule] or time > MAX_INT64 - 2 * A_DAY:
             return 0
         return self._last_time(rule, time) + A_DAY
 
     def _last_time(self, rule: Rule, time: int) -> int:
-        """The last time up to now at which the phase of a rule should have begun."""
+        """The latest time, up to ``time``, at which a daily rule's phase was due."""
         today = time // A_DAY * A_DAY + self[rule]
         return today if today <= time else today - A_DAY
 
     # --- prices and quantities -------------------------------------------------------------
 
     def add_step(self, start: int, step: int) -> bool:
-        """Let a step hold from a price on; 0 from 0 on removes all steps.  False, and no change, if that cannot be."""
+        """Append a range to the tick table, or clear the table if both arguments are 0; False for an invalid range."""
         if not step and not start:
             self.steps = []
             return True
@@ -170,7 +175,7 @@ class Rules:
         return True
 
     def _step(self, price: int) -> int:
-        """The distance between two prices that orders may have."""
+        """The tick size at ``price``, from the tick table or from the limit on significant digits."""
         if self.steps:
             return next((step for start, step in reversed(self.steps) if start <= price), 1)
         digits = self[Rule.PRICE_DIGITS]
@@ -180,7 +185,7 @@ class Rules:
         return int(10**zeros)
 
     def rounded(self, price: int, side: int) -> int:
-        """The next price that an order may have, downwards for one to buy; 0 if there is none."""
+        """Round a price to a valid tick, down for a buy and up for a sell; 0 if there is no such price."""
         step = self._step(price)
         remainder = price % step
         price -= remainder
@@ -189,7 +194,7 @@ class Rules:
         return price if price <= MAX_INT64 else 0
 
     def allowed(self, price: int, side: int) -> int:
-        """The next price, no better for the other side, that is on a step and within the limits; 0 if there is none."""
+        """The nearest price on a tick and within the price limits that is no more aggressive; 0 if there is none."""
         low = self[Rule.LOW_PRICE]
         high = self[Rule.HIGH_PRICE] or MAX_INT64
         price = min(price, high) if side == BUY else max(price, low)
@@ -197,10 +202,10 @@ class Rules:
         return price if low <= price <= high else 0
 
     def fault(self, price: int, valued_at: int, quantity: int, whole: int) -> Reason:
-        """The first limit that an order breaks.
+        """The first of the instrument's limits that an order breaks.
 
-        ``valued_at`` is the price for the maximum notional.  ``quantity`` is held to the maximums, and ``whole``, which
-        includes what is filled, to the minimums.
+        ``valued_at`` is the price used for the maximum notional.  ``quantity`` is checked against the maximums, and
+        ``whole``, which includes the filled quantity, against the minimums.
         """
         if price % self._step(price):
             return Reason.PRICE_OFF_TICK
@@ -219,7 +224,7 @@ class Rules:
         return NO_REASON
 
     def below_minimum(self, price: int, whole: int) -> Reason:
-        """The first minimum that an order misses with its whole quantity, filled or not; none for the quantity 0."""
+        """Check an order's total quantity, fills included, against the minimum quantity and notional; 0 passes."""
         if 0 < whole < self._values[_MIN_QUANTITY]:
             return Reason.QUANTITY_OUT_OF_LIMITS
         if 0 < price * whole < self._values[_MIN_AMOUNT]:
@@ -228,12 +233,12 @@ class Rules:
 
 
 def lowest(*values: int) -> int:
-    """The lowest of some times or limits, among which 0 stands for none; 0 if all do."""
+    """The lowest of some times or limits, ignoring 0, which means unset; 0 if all are unset."""
     return min(filter(None, values), default=0)
 
 
 def next_midnight(time: int) -> int:
-    """The end of the day in UTC, or of all time."""
+    """The next midnight UTC, capped at MAX_INT64."""
     if time > MAX_INT64 - A_DAY:
         return MAX_INT64
     return (time // A_DAY + 1) * A_DAY

@@ -1,6 +1,7 @@
-"""The records that a snapshot has of an open order; :mod:`matchengine.exchange.snapshot` has their layouts.
+"""The snapshot records of an open order; :mod:`matchengine.exchange.snapshot` has their layouts.
 
-The fields stand in the order of the bytes.  The layouts of lower levels lack the last fields, which have defaults.
+These classes name the packed fields, so that writing and loading agree on their meaning.  The fields are in byte order.
+The layouts of lower levels lack the last fields, which therefore have defaults.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from matchengine.exchange.snapshot import PER_LOT
 
 #: The layout of a :class:`HistoryRecord`.
 HISTORY: Final = Struct("<QqqqBBBB")
-#: Among the parts of that record: the order has had fills that are not known.
+#: A bit in ``HistoryRecord.parts``: the order has fills whose notional is not known.
 LACKS_FILLS: Final = 16
 
 
@@ -28,20 +29,21 @@ class OrderRecord(msgspec.Struct, frozen=True, gc=False):
     key: int
     #: For an iceberg in the book, only the part that it shows.
     leaves: int
-    #: If the order has a :class:`TermsRecord`, -1 less the filled quantity: 0 itself could not show a sign.
+    #: The filled quantity, stored as ``-1 - cum`` if the order has a :class:`TermsRecord`, so that 0 can be negative
+    #: too.
     cum: int
     flags: int = 0
     fee_rounding: int = PER_LOT
 
 
 class TermsRecord(msgspec.Struct, frozen=True, gc=False):
-    """What an order has beyond its :class:`OrderRecord`.  Some fields have another meaning for stops."""
+    """The optional fields of an :class:`OrderRecord`.  Some have a different meaning for stops."""
 
     display: int = 0
-    #: In the book, what an iceberg does not show.  For a stop that is not active, its distance.  For a stop that was
-    #: reached, its own stop price.
+    #: For an iceberg in the book, the hidden reserve.  For an inactive trailing stop, the distance.  For a stop that
+    #: was already reached, the original stop price.
     hidden: int = 0
-    #: Only for a stop, whose key is its stop price.
+    #: The limit price of a stop-limit order, whose key holds the stop price; 0 for other orders.
     limit: int = 0
     #: For a stop, its self-trade prevention.  In the book, AUCTION_ONLY, OPENING_ONLY or 0.
     choice: int = 0
@@ -49,7 +51,7 @@ class TermsRecord(msgspec.Struct, frozen=True, gc=False):
     hold_price: int = 0
 
 
-#: An order with these terms has no record of them.
+#: The default terms, for which no record is written.
 NO_TERMS: Final = TermsRecord()
 
 
@@ -66,7 +68,7 @@ class HiddenRecord(msgspec.Struct, frozen=True, gc=False):
     cum: int
     #: :attr:`~.orders.Order.place`.
     turn: int
-    #: The order's peg less FLOATING.
+    #: The order's peg minus FLOATING.
     reference: int
     offset: int
     side: int
@@ -76,7 +78,7 @@ class HiddenRecord(msgspec.Struct, frozen=True, gc=False):
 
 
 class HistoryRecord(msgspec.Struct, frozen=True, gc=False):
-    """What only full reports say about an order.  Its notional and its attributes follow, if ``parts`` says so."""
+    """The fields of an order that only full reports show.  The notional and attributes follow if ``parts`` says so."""
 
     order_id: int
     quantity: int
@@ -89,7 +91,7 @@ class HistoryRecord(msgspec.Struct, frozen=True, gc=False):
 
 
 def pack_record(layout: Struct, record: msgspec.Struct) -> bytes:
-    """A record with as many of its fields as a layout has."""
-    # After the mark of the byte order, each field has one letter in the format.
+    """Pack a record, leaving out the trailing fields that ``layout`` lacks."""
+    # The format is one byte-order character, followed by one letter per field.
     count = len(layout.format) - 1
     return layout.pack(*msgspec.structs.astuple(record)[:count])

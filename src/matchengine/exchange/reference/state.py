@@ -1,4 +1,8 @@
-"""What the stages work on: the books, the accounts, and the open orders by their ids and names."""
+"""The state that the stages share: the books, the accounts, and the indexes of open orders.
+
+An open order appears in several indexes, and reserves quantity and funds.  Orders are opened, resized and closed here,
+so that all of these stay in step.
+"""
 
 from __future__ import annotations
 
@@ -18,17 +22,17 @@ from matchengine.exchange.types import A_DAY, Limit, Phase, Rule, TimeInForce
 
 
 class State:
-    """An order is open from :meth:`open` until :meth:`set_leaves` leaves it nothing, also while it is in no queue."""
+    """The whole state.  An order is open from :meth:`open` until :meth:`set_leaves` sets 0, even while in no queue."""
 
     def __init__(self, level: int) -> None:
         self.level = level
         #: The exchange time of the last batch.
         self.time = 0
-        #: What the clearing house has found about the command of the last batch.
+        #: The clearing house's verdict on the command of the last batch.
         self.clearance: Clearance | None = None
         self.last_order_id = 0
         self.last_trade_id = 0
-        #: The last place of a hidden order, which snapshots have.
+        #: The last ``place`` given to a hidden order.  Snapshots store this counter.
         self.last_turn = 0
         self.books: dict[int, OrderBook] = {}
         self.accounts = Accounts()
@@ -37,14 +41,14 @@ class State:
         self.orders: dict[int, Order] = {}
         #: The open orders, by account and ``cl_ord_id``.
         self._names: dict[int, dict[int, Order]] = {}
-        #: The orders that end by time, and the rules that begin a phase or end the day by time.
+        #: The orders that have an expiry time, and the instruments that have a scheduled phase change or end of day.
         self.expiries: Queues[Order] = Queues()
         self.schedule: Queues[Rules] = Queues()
         self.anonymous: set[int] = set()
 
     @property
     def is_unlimited(self) -> bool:
-        """Whether the command under way is free of the maximums of quantity, notional, open orders and rate."""
+        """Whether the current command is exempt from the limits on quantity, notional, open orders and rate."""
         return self.clearance is not None and self.clearance.is_unlimited
 
     def open_book(self) -> OrderBook:
@@ -57,7 +61,7 @@ class State:
     # --- the life of an order --------------------------------------------------------------
 
     def open(self, order: Order) -> None:
-        """Take in an order, and reserve its quantity; it holds no funds before :meth:`hold`."""
+        """Index an order, and reserve its quantity.  It holds no funds until :meth:`hold` is called."""
         self.orders[order.order_id] = order
         self._names.setdefault(order.account, {})[order.cl_ord_id] = order
         self.accounts.reserve(order, order.leaves)
@@ -67,14 +71,17 @@ class State:
             self.books[order.instrument].day_orders[order.order_id] = order
 
     def hold(self, order: Order) -> int:
-        """Let an order hold what it needs, after any change of its prices; returns how much more that is."""
+        """Recompute an order's hold after a change of price or quantity; returns the change in the locked balance."""
         assets = self.books[order.instrument].assets
         if not assets:
             return 0
         return self.funds.hold(assets, order, self.orders.get(order.oco_leg))
 
     def outrun_leg(self, order: Order) -> None:
-        """An order trades, is triggered or ends: its OCO leg holds nothing, from now until it is cancelled."""
+        """Release the hold of an order's other OCO leg, which is about to be cancelled.
+
+        This is called when the order trades, is triggered or ends.
+        """
         if order.oco_leg:
             self.orders[order.oco_leg].oco_cancel_pending = True
             self.hold(order)
@@ -86,7 +93,7 @@ class State:
         order.cl_ord_id = cl_ord_id
 
     def set_expiry(self, order: Order, time: int) -> None:
-        """Set when an open order ends; 0 for never."""
+        """Set when an open order expires; 0 for never."""
         if order.expire_time:
             self.expiries.remove(order.expire_time, order.order_id)
         order.expire_time = time
@@ -94,7 +101,7 @@ class State:
             self.expiries.add(time, order.order_id, order)
 
     def set_leaves(self, order: Order, leaves: int) -> None:
-        """Change what is left of an open order, and what is reserved and held for it."""
+        """Set an open order's remaining quantity, and adjust its reservation and hold.  At 0, the order is closed."""
         self.accounts.reserve(order, leaves - order.leaves)
         order.leaves = leaves
         self.hold(order)
@@ -116,13 +123,13 @@ class State:
     # --- questions -------------------------------------------------------------------------
 
     def next_end(self) -> int:
-        """When something comes about by time next, or 0."""
+        """The time of the next expiry, cancel timer, phase change or end of day, or 0."""
         rules = self.schedule.first()
         next_phase = rules.due if rules else 0
         return lowest(self.expiries.first_key(), self.accounts.timers.first_key(), next_phase)
 
     def max_notional(self, order: Order) -> int:
-        """The lower one of the maximum notionals of an order's instrument and account, or 0."""
+        """The lower of the instrument's and the account's maximum notional for an order; 0 if neither applies."""
         if self.is_unlimited:
             return 0
         of_account = self.accounts.position(order.account, order.instrument).max_order_amount
@@ -130,12 +137,12 @@ class State:
         return lowest(of_account, of_instrument)
 
     def within_notional(self, order: Order, price: int) -> int:
-        """How much of an order its maximum notional allows at a price."""
+        """The lots of an order that fit within its maximum notional at ``price``."""
         most = self.max_notional(order)
         return min(order.leaves, most // price) if most else order.leaves
 
     def buying_power(self, order: Order) -> int | None:
-        """The ticks times lots that a buy without a hold can pay for as a taker; None if its hold is enough."""
+        """The notional that a buy without a hold can pay for as a taker; None for an order that needs no such check."""
         book = self.books[order.instrument]
         if not book.assets or not order.pays_as_it_goes:
             return None
@@ -160,7 +167,7 @@ class State:
         return names.get(cl_ord_id) if names else None
 
     def find_id(self, account: int, order_id: int) -> Order | None:
-        """An account's open order with an id of the exchange, or None."""
+        """An account's open order with this exchange-assigned OrderID, or None."""
         order = self.orders.get(order_id)
         return order if order and order.account == account else None
 
@@ -169,13 +176,13 @@ class State:
         return self._names.get(account, {}).values()
 
     def limit(self, account: int, limit: int) -> int:
-        """The value of a limit in all instruments; ORDERS is the number of open orders while MAX_ORDERS is set."""
+        """The value of an account-wide limit; ORDERS is the number of open orders while MAX_ORDERS is set."""
         if limit == Limit.ORDERS and self.accounts.limit(account, Limit.MAX_ORDERS):
             return len(self.orders_of(account))
         return self.accounts.limit(account, limit)
 
     def describe(self, order: Order, time: int) -> OpenOrder:
-        """An open order as far as snapshots of all levels have it."""
+        """Describe an open order, using only the fields that survive a snapshot at every level."""
         is_outside_book = order.stop or order.peg
         return OpenOrder(
             order_id=order.order_id,
@@ -211,7 +218,7 @@ class State:
         if order.is_for_day:
             return TimeInForce.AT_THE_CLOSE if order.is_for_auction else TimeInForce.DAY
         if order.is_for_auction:
-            # An order from below SEPARATE_AUCTIONS is for whichever auction comes next, and has no end.
+            # An order entered below SEPARATE_AUCTIONS is for whichever auction comes next, and has no expiry time.
             is_closing = self.books[order.instrument].rules[Rule.PHASE] == Phase.CLOSING_AUCTION
             may_be_for_close = end or is_closing or order.peg == FOR_CLOSE
             if may_be_for_close and not order.is_for_opening:
@@ -219,6 +226,6 @@ class State:
             return TimeInForce.AT_THE_OPENING
         if not end:
             return TimeInForce.GTC
-        # Below TRADING_DAYS, an order for the day is one that expires at the next midnight.
+        # Below TRADING_DAYS, a DAY order is stored as an order that expires at the next midnight.
         ends_at_midnight = end % A_DAY == 0 and end - time <= A_DAY
         return TimeInForce.DAY if ends_at_midnight else TimeInForce.GTD

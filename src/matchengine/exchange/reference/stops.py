@@ -1,4 +1,8 @@
-"""What the price of a trade does to the stops that wait.  None is triggered here: see :mod:`.triggers`."""
+"""How the last price marks stops as reached, and moves trailing stops.
+
+A stop cannot trigger in the middle of a sweep or during an auction, and the price may move back before it can.  This
+module records what each price did to the stops; :mod:`.triggers` triggers them afterwards.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from matchengine.exchange.reference.orders import BUY, SELL, Order, nearest_stop
 
 
 def keep_reached_stops(book: OrderBook) -> Iterator[None]:
-    """Let the stops that the last trade has reached be triggered by any price, in the order that they have now."""
+    """Mark the stops that the last price has reached, so that any later price triggers them, in their current order."""
     if not book.last_price:
         return
     for side, orders in book.sides.items():
@@ -55,11 +59,12 @@ def next_to_activate(book: OrderBook) -> Order | None:
 
 
 def _move(book: OrderBook, order: Order, level: int) -> None:
-    """Let a stop trail the last price.  Stops with one price are triggered in the order in which they came to it."""
+    """Move a trailing stop's mark to the last price.  The stop goes to the back of the queue at its new stop price."""
     book.remove(order)
     stop = trailed(order.side, book.last_price, order.distance, level)
     if order.waits_for_loss and not stop:
-        # The loss has left no room for the distance, so the order could never be triggered later.
+        # The price has moved so far that the stop price would be out of range and never trigger, so mark the stop as
+        # reached now.
         book.trail(order, mark=0, distance=0)
         order.is_reached = True
     else:

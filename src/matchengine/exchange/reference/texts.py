@@ -1,4 +1,8 @@
-"""The texts of client order ids, for the accounts' latest orders and for all open orders."""
+"""The text of client order ids, for the latest orders and for all open orders.
+
+The engine identifies an order by a number, but reports must echo the ClOrdID that the client sent.  This table maps the
+numbers back to their texts, and evicts old entries to bound its size.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +23,11 @@ class Texts:
         return ((account, text) for (account, _), text in self._texts.items())
 
     def get(self, account: int, number: int) -> str:
-        """The text of a number, or "" if it has none or that is not known."""
+        """The text of a client id, or "" if the id is a plain number or its text is not known."""
         return self._texts.get((account, number), "") if number >= FIRST_TEXT else ""
 
     def add(self, records: bytes, find: Callable[[int, int], object]) -> bool:
-        """Learn texts, and forget old ones whose orders ``find`` does not find; False, and no change, if malformed."""
+        """Add texts, and evict old ones for which ``find`` finds no open order; False, and no change, if malformed."""
         found = unpack_texts(records)
         if found is None:
             return False
@@ -39,7 +43,7 @@ class Texts:
         return True
 
     def load(self, records: bytes) -> Iterator[None]:
-        """Take in a block of a snapshot, text by text; ValueError for a text that is invalid or repeated."""
+        """Load one block of a snapshot, yielding after each text; ValueError for an invalid or repeated text."""
         found = unpack_texts(records)
         before = len(self._texts)
         for name, text in found or ():

@@ -1,4 +1,8 @@
-"""Match, second part: the orders that prices have reached or brought together trade, one after the other."""
+"""Match, second part: triggered stops, and floating pegs that have come to cross.
+
+Any command can move prices, which may trigger stops or make hidden orders cross.  Their trades can move prices again,
+so this module runs the cascade to its end, one order at a time.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from matchengine.exchange.types import ExecType, Reason
 
 
 class Triggers:
-    """What a command has caused comes before the next one, so no result depends on where a batch ends."""
+    """Runs a command's cascade before the next command, so that no result depends on where a batch ends."""
 
     def __init__(self, state: State, reports: Reports, matching: Matching) -> None:
         self._state = state
@@ -24,7 +28,7 @@ class Triggers:
         self._matching = matching
 
     def run(self, book: OrderBook) -> Iterator[None]:
-        """Go on until nothing is left to trade; each trade may reach more stops, which come before hidden orders."""
+        """Trigger stops and match crossing pegs until none is left.  A trade may reach more stops, which go first."""
         while book.waiting and not self._is_overdue(book):
             yield from self._pass_last_price(book)
             # While orders are collected, all stops wait.
@@ -39,7 +43,7 @@ class Triggers:
             yield
 
     def _is_overdue(self, book: OrderBook) -> bool:
-        """Whether a phase or the day's end is due.  That comes first, so no order trades or begins an auction."""
+        """Whether a phase change or the end of day is due, which must happen before any more orders are triggered."""
         return self._state.level >= levels.TRADING_DAYS and 0 < book.rules.due <= self._state.time
 
     def _take_hidden(self, book: OrderBook, taker: Order, limit: int) -> Iterator[None]:
@@ -49,7 +53,7 @@ class Triggers:
             self._matching.rest(book, taker)
 
     def _pass_last_price(self, book: OrderBook) -> Iterator[None]:
-        """Move the trailing stops, and keep the stops that the last price has reached."""
+        """Move the trailing stops, and mark the stops that the last price has reached."""
         level = self._state.level
         yield from follow_last_price(book, level)
         kept_from = levels.STOPS_KEPT_ALWAYS if book.rules.is_continuous else levels.STOPS_KEPT_IN_AUCTIONS
@@ -71,7 +75,7 @@ class Triggers:
         self._reports.order(order, ExecType.TRIGGERED, order.status)
         matching.end_oco_leg(order)
         yield from matching.cancel_outliers(book, order, order.price)
-        # It was valued at its stop price when it came, and the book may be far from that now.
+        # The notional was checked at the stop price on entry, and the market may be far from that price now.
         if book.valued_at(order, state.level) > matching.highest_price(order):
             stopped = Reason.AMOUNT_OUT_OF_LIMITS
         else:
@@ -79,7 +83,7 @@ class Triggers:
         matching.leave(book, order, stopped)
 
     def _hidden_taker(self, book: OrderBook) -> PricedOrder | None:
-        """The later one of two floating pegs that the best prices have brought together."""
+        """The aggressor among two floating pegs that now cross, or None."""
         has_both_sides = book.sides[BUY].hidden and book.sides[SELL].hidden
         if not has_both_sides or not book.rules.is_continuous:
             return None
@@ -88,7 +92,7 @@ class Triggers:
         ask = book.first_hidden(pegs[SELL])
         if not bid or not ask or bid.price < ask.price:
             return None
-        # The later one takes, as if it had come just now, unless a band keeps them apart.
+        # The later order is the aggressor, as if it had just arrived, unless a band keeps the two apart.
         maker, taker = sorted((bid, ask), key=lambda each: each.order.place)
         side = maker.order.side
         if self._matching.is_barred(book, book.first_maker(side, pegs[side], taker.price)):
@@ -98,7 +102,7 @@ class Triggers:
 
 
 def reached_stop(book: OrderBook) -> Order | None:
-    """The next stop that the last price has reached; stops to buy come first."""
+    """The next stop that the last price has reached; buy stops come first."""
     if book.last_price:
         for side, orders in book.sides.items():
             if orders.stops and orders.stops.first_key() <= -price_key(side, book.last_price):
