@@ -1,4 +1,8 @@
-"""The keywords of an order book, and their checks.  They have the names that ``ExchangeClient`` has."""
+"""The keyword arguments of an order book, and their validation.
+
+Callers pass words, constants and NumPy scalars, but the engine takes only integers in fixed ranges.  The keywords have
+the same names as in ``ExchangeClient``.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +27,11 @@ TimeInForceWord: TypeAlias = Literal[
 
 
 class BookTerms(TypedDict, total=False):
-    """The further keywords of an order, which ``docs/reference/orders.md`` explains.  None is the same as omitted."""
+    """The optional keywords of an order, which ``docs/reference/orders.md`` explains.  None is the same as omitted."""
 
     #: "gtc", "ioc", "fok", "day", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
     time_in_force: SupportsIndex | TimeInForceWord | None
-    #: The book's time at which the order ends.
+    #: The time, on the book's clock, at which the order expires.
     expire_time: SupportsIndex | datetime | None
     #: Reject the order if it would trade at once.
     post_only: bool
@@ -41,7 +45,7 @@ class BookTerms(TypedDict, total=False):
     trail: Number | None
     #: The price that a trade must reach before a ``trail`` starts to follow.
     activation_price: Number | None
-    #: What an iceberg shows.
+    #: The quantity that an iceberg order displays at a time.
     display_quantity: Number | None
     #: Cancel the order unless this quantity trades at once.
     min_quantity: Number | None
@@ -58,7 +62,7 @@ class BookTerms(TypedDict, total=False):
 
 
 class BookRules(TypedDict, total=False):
-    """The rules of a book, as an instrument of the exchange has them.  0 or False removes a rule."""
+    """The rules of a book, which are the same as for an instrument of the exchange. 0 or False removes a rule."""
 
     #: "continuous", "pre-open", "opening-auction", "closing-auction", "volatility-auction", "closed" or "halted".
     phase: SupportsIndex | str
@@ -119,12 +123,12 @@ def _choices(members: Iterable[IntEnum]) -> dict[Any, int]:
     return {key: int(member) for member in members for key in (word_for(member), int(member))}
 
 
-#: The engine's numbers, by their words and by the protocol's numbers.
+#: Each table maps a choice's word, and its number in the protocol, to the engine's number.
 SIDES: Final = _choices(Side)
 SELF_TRADES: Final = _choices(SelfTrade)
 PEGS: Final = _choices(each for each in Peg if each < FLOATING)
 PHASES: Final = _choices(each for each in Phase if each != Phase.DELISTED)
-#: The protocol has another number for DAY, because 0 is the default of a message.
+#: The protocol uses a different number for DAY, because 0 is the default value of a message field.
 TIMES_IN_FORCE: Final = _choices(filter(None, TimeInForce)) | dict.fromkeys(("day", DAY), int(TimeInForce.DAY))
 
 
@@ -147,7 +151,7 @@ def parse_whole(field: str, value: object, lowest: int = 0, highest: int = MAX_I
 
 
 def parse_flag(field: str, value: object) -> bool:
-    """A text is refused, because "False" would be true."""
+    """Validate a boolean.  Strings are refused, because "False" would be truthy."""
     if value not in (True, False, None):
         raise TypeError(f"{field}: {shown(value)} is not True or False")
     return bool(value)

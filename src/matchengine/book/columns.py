@@ -1,8 +1,12 @@
-"""Checks a column of a replay, and converts it to the engine's numbers.
+"""Validates one column of a replay, and converts it to the engine's integers.
 
-Rules of this file.  The numbers that are plainly right are converted together.  Every other value goes through the
-check of a single argument, once for all its cells, so a column accepts the same values, and has the same errors.  The
-columns of pandas, Polars and Arrow are known by their methods; none of these packages is imported.
+Checking a large table cell by cell in Python would be slow, but a column must accept exactly the values that a single
+call accepts.
+
+Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
+parser of a single argument, once per distinct value where the column is dictionary-encoded, so the accepted values and
+the errors are the same.  Columns of pandas, Polars and Arrow are recognized by their methods; none of these packages is
+imported.
 """
 
 from __future__ import annotations
@@ -25,9 +29,9 @@ from matchengine.book.scales import Scale, is_near, shown
 from matchengine.exchange.types import MAX_INT64
 
 Array: TypeAlias = np.ndarray[Any, Any]
-#: Takes the field for errors, and a value.
+#: Parses one value.  The first argument is the field name for error messages.
 _Parser: TypeAlias = Callable[[str, Any], int]
-#: Takes an array of cells.  Returns the engine's numbers, and where those are plainly right.
+#: A vectorized fast path.  It returns the engine's numbers for an array of cells, and a mask of the valid results.
 _Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
 
 #: The methods that find and drop empty cells in pandas, Polars and Arrow.
@@ -35,19 +39,20 @@ _NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null
 
 
 class MissingValueError(TypeError, ValueError):
-    """A needed cell is empty.  In a single call, None is of the wrong type and NaN a wrong value, so this is both."""
+    """A required cell is empty.  A single call raises TypeError for None and ValueError for NaN, so this is both."""
 
 
 class Column:
-    """The cells that are ``given`` for ``length`` rows, or one value for all of them.
+    """A column of ``length`` rows; ``given`` is either its cells, or one value for all rows.
 
-    The conversions return a number for each row, which is 0 if the cell is empty or ``is_used`` is False.
+    Each conversion returns one number per row, which is 0 if the cell is empty or ``is_used`` is False.
     """
 
     def __init__(self, name: str, given: Any, length: int) -> None:
         self.name = name
         self._is_one_value = length_of(name, given) is None
-        #: Numbers have a value for each row, and no codes.  Otherwise a row's code is the place of its value.
+        #: None for a numeric column, whose ``_values`` has one entry per row.  Any other column is dictionary-encoded:
+        #: each row's code is an index into ``_values``.
         self._codes: Array | None
         if self._is_one_value:
             self._values = _objects([np.asarray(given)[()]])
@@ -68,11 +73,11 @@ class Column:
 
     @property
     def has_texts(self) -> bool:
-        """Whether any cell has a text."""
+        """Whether any cell holds a non-empty string."""
         return self._codes is not None and any(isinstance(each, str) and each for each in self._values)
 
     def field(self, row: int) -> str:
-        """How an error names a cell."""
+        """The name of a cell in error messages."""
         return self.name if self._is_one_value else f"{self.name}[{row}]"
 
     def cell(self, row: int) -> Any:
@@ -95,7 +100,7 @@ class Column:
             raise MissingValueError(f"{self.name}[{row}]: there is no value, but {rule}")
 
     def choices(self, choices: Mapping[Any, int], is_used: Array) -> Array:
-        """Of words or constants."""
+        """Convert words or constants to the engine's numbers."""
 
         def shortcut(cells: Array) -> tuple[Array, Array]:
             numbers = np.full(cells.shape, -1, np.int8)
@@ -107,7 +112,7 @@ class Column:
         return self._numbers(is_used, lambda field, cell: parse_choice(field, _whole(field, cell), choices), shortcut)
 
     def counts(self, scale: Scale, is_used: Array) -> Array:
-        """Of prices or quantities."""
+        """Convert prices to ticks, or quantities to lots."""
 
         def shortcut(cells: Array) -> tuple[Array, Array]:
             if cells.dtype.kind == "O":
@@ -124,21 +129,21 @@ class Column:
         return self._numbers(is_used, scale.count, shortcut, kinds="iufO")
 
     def flags(self, is_used: Array) -> Array:
-        """Of True and False."""
+        """Convert the cells to booleans."""
         return self._numbers(is_used, parse_flag, partial(_plain_wholes, lowest=0, highest=1)).astype(bool)
 
     def wholes(self, highest: int, is_used: Array) -> Array:
-        """Of accounts or counts."""
+        """Convert the cells to integers from 0 to ``highest``, such as accounts or counts."""
         shortcut = partial(_plain_wholes, lowest=0, highest=highest)
         return self._numbers(is_used, lambda field, cell: parse_whole(field, _whole(field, cell), 0, highest), shortcut)
 
     def client_ids(self, is_used: Array) -> Array:
-        """Of numbers or texts."""
+        """Convert client order ids, numbers or strings, to the engine's numbers."""
         shortcut = partial(_plain_wholes, lowest=1, highest=MAX_INT64)
         return self._numbers(is_used, lambda field, cell: parse_client_id(field, _whole(field, cell)), shortcut)
 
     def times(self, is_used: Array) -> Array:
-        """Of all that :func:`parse_table_time` takes."""
+        """Convert times, in any form that :func:`parse_table_time` accepts, to integers."""
         shortcut = partial(_plain_wholes, lowest=0, highest=MAX_INT64)
         return self._numbers(is_used, parse_table_time, shortcut, kinds="iufmM").view(np.int64)
 
@@ -165,7 +170,7 @@ class Column:
             numbers[others] = [*map(parse, repeat(self.name), self._values[others])]
             result: Array = numbers[codes] * is_used
             return result
-        # Only an error needs the number of its row, and it should be that of the first wrong cell.
+        # Some value is invalid.  Parse again row by row, so that the error names the first invalid cell.
         rows = np.flatnonzero(is_used).tolist()
         result = np.zeros(len(codes), np.uint64)
         result[rows] = [parse(self.field(row), self.cell(row)) for row in rows]
@@ -184,7 +189,7 @@ def length_of(name: str, given: Any) -> int | None:
 
 
 def parse_table_time(field: str, value: Any) -> int:
-    """As ``parse_time``, also for a timedelta since time 0, and for NumPy's datetimes, which count as UTC."""
+    """Like ``parse_time``, but also accepts a timedelta since time 0, and NumPy's datetimes, which count as UTC."""
     if isinstance(value, str):
         raise TypeError(f"{field}: {shown(value)} is a text; convert it to a datetime, a timedelta or a whole number")
     if isinstance(value, time):
@@ -201,7 +206,7 @@ def parse_table_time(field: str, value: Any) -> int:
 
 
 def _plain_numbers(shortcut: _Shortcut, kinds: str, cells: Array) -> tuple[Array, Array]:
-    """The results of a shortcut that takes these ``kinds`` of arrays, with 0 for the cells that are not plain."""
+    """Run a fast path if it supports the array's dtype (one of ``kinds``); cells that it cannot convert get 0."""
     numbers = np.zeros(len(cells), np.uint64)
     if cells.dtype.kind not in kinds:
         return numbers, np.zeros(len(cells), bool)
@@ -212,7 +217,7 @@ def _plain_numbers(shortcut: _Shortcut, kinds: str, cells: Array) -> tuple[Array
 
 
 def _typed(values: Array) -> Array:
-    """Objects as an array of numbers, if all are floats or all are integers that fit."""
+    """Convert an object array to a numeric dtype, if all values are floats or all are integers that fit."""
     types = set(map(type, values.tolist()))
     if types == {float}:
         return values.astype(np.float64)
@@ -226,7 +231,7 @@ def _plain_wholes(cells: Array, lowest: int, highest: int) -> tuple[Array, Array
     if cells.dtype.kind in "mM":
         nanoseconds = cells.astype(f"{cells.dtype.kind}8[ns]")
         numbers = nanoseconds.view(np.int64)
-        # NumPy lets a time beyond the year 2262 overflow.
+        # NumPy silently overflows on times after the year 2262, which a round trip detects.
         return numbers, (nanoseconds.astype(cells.dtype) == cells) & (numbers >= lowest)
     if cells.dtype.kind == "f":
         highest = min(highest, _highest_exact(cells.dtype))
@@ -239,7 +244,10 @@ def _highest_exact(dtype: Any) -> int:
 
 
 def _whole(field: str, value: Any) -> Any:
-    """The integer that a float or a decimal equals, or else the value.  An empty cell makes a column one of floats."""
+    """Turn a whole float or Decimal into an int, and return any other value unchanged.
+
+    An integer column often arrives as floats, because one empty cell is enough to change its dtype.
+    """
     if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
         return int(value)
     if not isinstance(value, float | np.floating) or not float(value).is_integer():
@@ -270,14 +278,14 @@ def _is_empty(value: Any) -> bool:
 
 
 def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
-    """Where the nulls are, and the other cells.  With the nulls, NumPy would round large integers to floats."""
+    """The null mask, and the non-null cells.  With the nulls left in, NumPy would round large integers to floats."""
     if isinstance(column, np.ma.MaskedArray):
         return np.ma.getmaskarray(column), column.compressed()
-    # Polars would make an object of each text or decimal.  It needs Arrow's package to hand over its memory.
+    # Polars would create a Python object for each string or decimal.  Arrow avoids that, if pyarrow is installed.
     if hasattr(column, "to_arrow") and str(getattr(column, "dtype", "")).startswith(("String", "Decimal")):
         with suppress(ImportError):
             column = column.to_arrow()
-    # Arrow cannot drop cells from this type, in which Polars hands over its texts.
+    # Polars exports its strings as string_view, from which Arrow cannot drop nulls.
     if str(getattr(column, "type", "")) == "string_view":
         column = column.cast("large_string")
     for find, drop in _NULL_METHODS:
@@ -295,9 +303,9 @@ def _spread(cells: Array, is_null: Array, filler: Any) -> Array:
 
 
 def _encoded(column: Any) -> tuple[Array, Array | None]:
-    """The numbers or times of a column, and None; or else its different values, and the place of each cell's value."""
+    """``(array, None)`` for a column of numbers or times; otherwise the values, and each cell's index into them."""
     if hasattr(column, "dictionary_encode") and len(column) and np.asarray(column[:1]).dtype.kind == "O":
-        # Arrow finds the different texts or decimals without making an object of each cell.
+        # Arrow deduplicates strings and decimals without creating a Python object for each cell.
         whole = column.combine_chunks() if hasattr(column, "combine_chunks") else column
         with suppress(NotImplementedError):
             encoded = whole.dictionary_encode()
@@ -306,7 +314,7 @@ def _encoded(column: Any) -> tuple[Array, Array | None]:
         return np.asarray(column, f"datetime64[{column.dtype.unit}]"), None
     if isinstance(column, list | tuple):
         types = set(map(type, column))
-        # NumPy would give the cells of a mixed list one type, and so turn True into 1, or round a large integer.
+        # NumPy would coerce a mixed list to one dtype, which could turn True into 1 or round a large integer.
         if len(types) > 1 or types & {str, Decimal}:
             return _different_values(list(column))
     array = np.asarray(column)
@@ -318,7 +326,7 @@ def _encoded(column: Any) -> tuple[Array, Array | None]:
 
 
 def _arrow_values(array: Any) -> list[Any]:
-    # Arrow itself takes three times as long to make a Decimal.
+    # Going through strings is three times as fast as Arrow's own conversion to Decimal.
     if str(array.type).startswith("decimal"):
         return [*map(Decimal, array.cast("string").to_pylist())]
     values: list[Any] = array.to_pylist()
@@ -327,9 +335,9 @@ def _arrow_values(array: Any) -> list[Any]:
 
 def _different_values(cells: list[Any]) -> tuple[Array, Array]:
     types = set(map(type, cells)) - {NoneType}
-    # Values of two types can be equal, as True and 1 are, although only one of them is right.
+    # Values of different types can be equal, like True and 1, while only one is valid, so they must not be merged.
     are_comparable = len(types - {str}) <= 1
-    # It takes longer to look such a number up than to convert it.
+    # Deduplicating these numbers would take longer than converting each of them.
     are_numbers = types in ({Decimal}, {float}, {int})
     if are_comparable and not are_numbers:
         with suppress(TypeError):

@@ -1,4 +1,8 @@
-"""Turns the keywords of orders and rules into the engine's records.  Whether they fit together is for the engine."""
+"""Turns the keywords of orders and rules into the engine's command records.
+
+Each value is validated here.  Whether the values make a valid order together is left to the engine, so that those rules
+exist only once.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +34,12 @@ INSTRUMENT: Final = 1
 
 _PERCENT: Final = Scale("step", 1, 2)
 _MAX_PEG_OFFSET: Final = 2**31 - 1
-#: The terms that a command holds itself.  The others need a record of attributes.
+#: The keywords that fit into the command record.  All others need an attribute record.
 _COMMAND_TERMS: Final = frozenset({"time_in_force", "post_only", "self_trade"})
 
 
 class Commands:
-    """Makes the records of a book with these scales.  The book adds the account and the ids."""
+    """Builds command records for a book with these scales.  The caller adds the account and the ids."""
 
     def __init__(self, prices: Scale, quantities: Scale) -> None:
         self._prices = prices
@@ -46,7 +50,7 @@ class Commands:
     def new_order(
         self, ord_type: OrdType, side: object, quantity: Any, price: Any, given: Mapping[str, Any], oco_leg: int
     ) -> CommandRecord:
-        """A LIMIT or MARKET order, or with the terms for that, its kind of stop order."""
+        """Build a LIMIT or MARKET order, which becomes STOP_LIMIT or STOP if it has a stop price or a trail."""
         arguments.check_keywords(given, BookTerms.__annotations__)
         terms = {name: value for name, value in given.items() if value is not None}
         has_price = ord_type == OrdType.LIMIT and (price is not None or "peg" not in terms)
@@ -69,7 +73,7 @@ class Commands:
             return self._quantities.count("quantity", quantity)
         if quantity is not None:
             raise ValueError(f"amount: {shown(amount)} excludes a quantity; give only one of them")
-        # A budget need not be spent to the last unit.
+        # An amount is only a maximum, so round it down instead of requiring an exact multiple.
         budget = self._amounts.steps_in("amount", amount)
         return int(budget) if 1 <= budget <= MAX_INT64 else self._amounts.count("amount", amount)
 
@@ -103,7 +107,7 @@ class Commands:
         return Trail.TICKS, self._prices.count("trail", trail)
 
     def _minimum_or_start(self, terms: Mapping[str, Any]) -> tuple[int, int]:
-        """Three terms share one field.  Returns the flags that tell which of them it has, and its value."""
+        """The flags and value of the one field for ``min_quantity``, ``activation_price`` or a trail's stop price."""
         meanings = {"min_quantity": (0, self._quantities), "activation_price": (AttributeFlag.ACTIVATION, self._prices)}
         if "trail" in terms:
             meanings["stop_price"] = (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS, self._prices)
@@ -127,7 +131,7 @@ class Commands:
         post_only: bool | None,
         self_trade: object,
     ) -> CommandRecord:
-        """An amendment, which keeps all that is None."""
+        """Build a REPLACE; an argument that is None keeps the order's current value."""
         flags = {
             OrderFlag.QUANTITY_IS_LEAVES: parse_flag("quantity_is_leaves", quantity_is_leaves),
             OrderFlag.LOSE_PLACE: parse_flag("lose_place", lose_place),
@@ -150,7 +154,7 @@ class Commands:
         )
 
     def rules(self, given: Mapping[str, Any]) -> bytes:
-        """The batch that sets these rules.  A phase comes last, so that it begins under the others."""
+        """The batch that sets these rules.  The phase comes last, so that it begins with the other rules in force."""
         arguments.check_keywords(given, BookRules.__annotations__)
         values = {Rule[name.upper()]: self._rule_value(name, value) for name, value in given.items()}
         in_order = sorted(values, key=lambda rule: (rule == Rule.PHASE, rule))

@@ -1,4 +1,8 @@
-"""Copies what users keep in a book as ``copy.deepcopy`` does, but shares callbacks and what cannot be copied."""
+"""Deep-copies the attributes that users add to a book.
+
+``copy.deepcopy`` fails on a lock or a file, and duplicates the object behind a callback.  This module copies what it
+can, and shares such values between the original and the copy.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,15 @@ from typing import Any, Final
 
 from matchengine.book.records import Order, Report, Trade
 
-#: These never change, and a tape may have millions of them.
+#: These records are immutable, so they are shared.  A user's trade history may hold millions of them.
 _RECORDS: Final = frozenset({Order, Report, Trade})
 _COLLECTIONS: Final = (list, tuple, set, frozenset, deque)
 
 
 def copied(values: Sequence[Any], memo: dict[int, Any]) -> list[Any]:
-    """Deep copies.  A lock or a file in a list or dict is shared, and the list or dict is copied all the same.
+    """Deep copies of the values.  A list or dict is copied even if it holds a lock or a file, which is shared.
 
-    The ``memo`` has the book's twin, by the id of the book.
+    ``memo`` must already map the id of the book to its copy.
     """
     owners = {*memo}
     seen: set[int] = set()
@@ -34,15 +38,15 @@ def copied(values: Sequence[Any], memo: dict[int, Any]) -> list[Any]:
 def _must_be_shared(value: Any, owners: set[int]) -> bool:
     if isinstance(value, partial):
         return _must_be_shared(value.func, owners)
-    # The copy of a method would call a copy of its owner, which nobody listens to.
+    # A copied bound method would call a copy of its object, so the real listener would never be notified.
     if isinstance(value, MethodType):
         return id(value.__self__) not in owners
-    # A bare object is a sentinel, which has nothing but its identity.
+    # A bare object() is a sentinel, whose identity is all that matters.
     return type(value) is object or type(value) in _RECORDS
 
 
 def _copy_items(value: Any, memo: dict[int, Any], owners: set[int], seen: set[int]) -> None:
-    """Fill the memo from the inside out, so that one item cannot make the copy of its container fail."""
+    """Fill the memo bottom-up, so that one uncopyable item does not make the copy of its container fail."""
     if id(value) in seen or id(value) in memo:
         return
     seen.add(id(value))
@@ -55,7 +59,7 @@ def _copy_items(value: Any, memo: dict[int, Any], owners: set[int], seen: set[in
         items = [*value] if isinstance(value, _COLLECTIONS) else []
     for item in items:
         _copy_items(item, memo, owners, seen)
-    # A plain container is left for the end: it may refer to an outer one, whose items are not all known yet.
+    # Built-in containers are copied last: one may refer to an outer container whose items are not all in the memo yet.
     if type(value) not in (dict, *_COLLECTIONS):
         _copied_or_shared(value, memo)
 

@@ -13,13 +13,13 @@ from matchengine.util.extras import needs_extra
 with needs_extra("data"):
     import numpy as np
 
-#: The most cells of one array.  All six arrays then take 6 GiB.
+#: The maximum number of cells per array, at which the six arrays together take 6 GiB.
 _MAX_CELLS: Final = 2**27
 _MAX_LEVELS: Final = 2**20
 
 
 def parse_levels(levels: object, rows: int) -> int:
-    """The number of price levels; raises ValueError if the arrays for so many rows would be too large."""
+    """Validate the number of price levels; raises ValueError if the arrays for ``rows`` rows would be too large."""
     width = parse_whole("levels", levels, 1, _MAX_LEVELS)
     if rows * width > _MAX_CELLS:
         raise ValueError(f"levels: {levels} for {rows:,} rows are over {_MAX_CELLS:,} in all; replay fewer rows")

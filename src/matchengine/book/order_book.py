@@ -1,8 +1,11 @@
-"""An order book in the caller's process, on the engine that the nodes run.
+"""An order book in the caller's process, on the same engine that the nodes run.
 
-Rules of this file.  The class and its methods are plain Python, also where the work is compiled, so that subclasses,
-mocks and ``help`` see nothing unusual.  The state is all in one ``PlainCalls``, whose lock each call holds while it
-uses the engine.  Pickles name this module and hold a snapshot of the engine, so both stay readable.
+Research and tests need the exchange's matching without a cluster.  ``OrderBook`` wraps an engine with one instrument,
+and takes and returns ordinary prices and quantities instead of ticks and lots.
+
+Rules of this file.  The class and its methods are plain Python, even where the work is compiled, so that subclasses,
+mocks and ``help`` see nothing unusual.  All state is in one ``PlainCalls``, whose lock each call holds while it uses
+the engine.  Pickles refer to this module by name and contain an engine snapshot, so both must stay loadable.
 """
 
 from __future__ import annotations
@@ -31,12 +34,12 @@ from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Phase, Rule
 
-#: A book with floats or reports has this format, which older versions refuse.  They still open all other books.
+#: Only a book with floats or reports is pickled in format 2, which older versions refuse.  They can load all others.
 _PICKLE_FORMAT: Final = 2
 _PLAIN_PICKLE_FORMAT: Final = 1
 #: The price levels of each side that a printed book shows.
 _PRINTED_LEVELS: Final = 10
-#: With these methods, a subclass decides how it is pickled and copied.
+#: A subclass that overrides one of these methods controls how it is pickled and copied.
 _STATE_METHODS: Final = ("__getstate__", "__setstate__")
 _PICKLE_METHODS: Final = (*_STATE_METHODS, "__reduce__", "__reduce_ex__", "__getnewargs__", "__getnewargs_ex__")
 
@@ -54,7 +57,7 @@ else:
 
 
 class _CompiledProperty(property):
-    """Runs a compiled getter, which has no annotations, and shows the plain one that it replaces."""
+    """A property that runs a compiled getter, but shows the annotated Python getter to introspection."""
 
     plain: Callable[[Any], Any] | None = None
 
@@ -68,14 +71,14 @@ class OrderBook(_Generic[Value]):
 
     Prices are multiples of ``tick``, and quantities of ``lot``.  Give them as ``int``, ``str``, ``Decimal``, ``float``
     or NumPy's scalars; they come back as ``Decimal``, or with ``floats`` as the nearest ``float``.  With ``reports``,
-    the book keeps all that happens to orders for :meth:`take_reports`.  ``rules`` are those of :meth:`set_rules`.
+    the book keeps execution reports for :meth:`take_reports`.  ``rules`` are the keywords of :meth:`set_rules`.
 
     A malformed argument raises TypeError or ValueError.  A call that the book's state or rules forbid returns an order
     with the status ``rejected``.  Neither changes the book.  ``len(book)`` counts its open orders.  Threads may share a
     book, and it can be copied and pickled.
     """
 
-    # With these, ``vars(book)`` has only what a user or a subclass has added.
+    # The book's own state is in a slot, so ``vars(book)`` holds only what a user or a subclass has added.
     __slots__ = ("__calls", "__dict__", "__weakref__")
 
     @overload
@@ -146,8 +149,8 @@ class OrderBook(_Generic[Value]):
     ) -> Order[Value]:
         """Place a market order, or a stop order if ``stop_price`` is given, and return its state and its trades.
 
-        Give ``quantity`` or ``amount``.  What cannot trade is cancelled.  To take part in an auction, the order needs a
-        ``time_in_force`` that lasts, such as ``GTC``.
+        Give ``quantity`` or ``amount``.  The unfilled remainder is cancelled.  To take part in an auction, the order
+        needs a ``time_in_force`` that lets it wait, such as ``GTC``.
         """
         return self.__calls.market(side, quantity, account, cl_ord_id, terms)
 
@@ -208,7 +211,7 @@ class OrderBook(_Generic[Value]):
     def cancel_all(
         self, *, account: SupportsIndex, side: SupportsIndex | str | None = None
     ) -> tuple[Trade[Value], ...]:
-        """Cancel an account's orders, optionally on one side.  Return the trades of floating pegs that then meet."""
+        """Cancel an account's orders, optionally on one side.  Return the trades of floating pegs that then cross."""
         command = CommandRecord(
             CommandType.CANCEL_ALL,
             side=0 if side is None else parse_choice("side", side, SIDES),
@@ -228,7 +231,7 @@ class OrderBook(_Generic[Value]):
             return calls.trades_in(calls.engine.execute(batch, calls.time))
 
     def advance_to(self, time: SupportsIndex | datetime) -> tuple[Trade[Value], ...]:
-        """Move the clock forward, end what is due, and return the trades that follow, as at the end of an auction.
+        """Advance the clock, process the events that are due, such as an auction's end, and return their trades.
 
         The time is a whole number in any unit, or a datetime with a time zone, which becomes nanoseconds since the
         epoch.  ``DAY`` orders and daily phases need those nanoseconds.
@@ -276,7 +279,7 @@ class OrderBook(_Generic[Value]):
 
         columns |= {"quantity": quantity, "price": price, "time": time, "cl_ord_id": cl_ord_id}
         columns["time_in_force"] = time_in_force
-        # A default must not collide with the table's own column.
+        # Pass these two only if they differ from their defaults, which would otherwise clash with the table's columns.
         if not (isinstance(action, str) and action == "limit"):
             columns["action"] = action
         if not (isinstance(account, int) and account == 0):
@@ -291,7 +294,7 @@ class OrderBook(_Generic[Value]):
     # --- reports ---------------------------------------------------------------------------
 
     def take_reports(self) -> list[Report[Value]]:
-        """Return all that has happened to orders since the last such call, the oldest first, and forget it.
+        """Return the execution reports since the last call, the oldest first, and remove them from the book.
 
         Raises RuntimeError unless the book has ``reports=True``.
         """
@@ -307,12 +310,12 @@ class OrderBook(_Generic[Value]):
 
     @property
     def tick(self) -> Value:
-        """The step of prices."""
+        """The tick size, of which every price is a multiple."""
         return self.__calls.price_values[1]
 
     @property
     def lot(self) -> Value:
-        """The step of quantities."""
+        """The lot size, of which every quantity is a multiple."""
         return self.__calls.quantity_values[1]
 
     @property
@@ -356,7 +359,7 @@ class OrderBook(_Generic[Value]):
         return calls.price_values[ticks] if ticks else None
 
     def depth(self, levels: SupportsIndex | None = None) -> Depth[Value]:
-        """Return the best ``levels`` prices of each side, or all, with what is displayed there."""
+        """Return the best ``levels`` price levels of each side, or all, with their displayed quantities."""
         return self.__calls.depth(levels)
 
     def depth_arrays(self, levels: SupportsIndex) -> dict[str, Any]:
@@ -396,10 +399,11 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Value | None:
-        """Return the quantity that is before an order in the queue of its price.  Name the order as for :meth:`order`.
+        """Return the quantity ahead of an order in the queue at its price.  Name the order as for :meth:`order`.
 
-        An iceberg counts with what it shows, because its next part queues at the back.  The result is None for an order
-        that is in no such queue: one that has ended, an untriggered stop, a floating peg, or a market order.
+        An iceberg counts with its displayed quantity only, because its next tranche queues at the back.  The result is
+        None for an order in no such queue: an order that has ended, an untriggered stop, a floating peg, or a market
+        order.
         """
         calls = self.__calls
         with calls.lock:
@@ -463,7 +467,7 @@ class OrderBook(_Generic[Value]):
         added_slots = {name: value for name, value in slots.items() if name not in vars(OrderBook)}
         has_own_state = _overrides(type(self), _STATE_METHODS)
         state = self.__getstate__() if has_own_state else vars(self)
-        # Each attribute by itself comes first, so that one that cannot be copied does not keep the others shared.
+        # Copy the attributes one by one first, so that an uncopyable attribute does not cause the others to be shared.
         attributes = [*vars(self).values(), *added_slots.values()]
         *_, state, added_slots = copied([*attributes, state, added_slots], {id(self): twin})
         for name, value in added_slots.items():
@@ -479,7 +483,8 @@ class OrderBook(_Generic[Value]):
 
     @property
     def __deepcopy__(self) -> Callable[[dict[int, Any]], Self]:  # noqa: PLE0302
-        # Where this attribute is missing, the module ``copy`` goes the way of a pickle, in which a subclass has a say.
+        # If this attribute is missing, ``copy.deepcopy`` falls back to the pickle protocol, which a subclass can
+        # customize.
         has_own_way = _overrides(type(self), _PICKLE_METHODS) or type(self) in copyreg.dispatch_table
         if has_own_way or hasattr(super(), "__deepcopy__"):
             return super().__deepcopy__  # type: ignore[misc, no-any-return]
@@ -520,7 +525,7 @@ class OrderBook(_Generic[Value]):
 
 
 def _compile_property(getter: Callable[[Any], Any]) -> None:
-    """A Python frame would take as long as all the rest of reading a best price."""
+    """Give a property a compiled getter: a Python frame would double the time that reading a best price takes."""
     plain: property = vars(OrderBook)[getter.__name__]
     compiled = _CompiledProperty(getter)
     compiled.plain = plain.fget
@@ -528,7 +533,7 @@ def _compile_property(getter: Callable[[Any], Any]) -> None:
     setattr(OrderBook, getter.__name__, compiled)
 
 
-#: The calls of a book whose orders are in the kernel.
+#: The implementation of the calls for a book that runs on the kernel.
 KernelCalls: type[PlainCalls[Any]]
 try:
     from matchengine.book import fast_calls
@@ -546,5 +551,5 @@ def _calls_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> Pla
 
 
 def _overrides(kind: type, names: tuple[str, ...]) -> bool:
-    """Whether a class of books has any of these methods from elsewhere than OrderBook has it."""
+    """Whether a subclass overrides or adds any of these methods."""
     return any(getattr(kind, name, None) is not getattr(OrderBook, name, None) for name in names)

@@ -1,4 +1,4 @@
-"""Turns the engine's answers into orders and trades.  ``fast_reading.pyx`` has equal results."""
+"""Turns the engine's responses into orders and trades.  ``fast_reading.pyx`` gives the same results."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.types import ExecType, OrdStatus, Reason
 from matchengine.venue.client.order_constants import BUY, SELL
 
-#: By the engine's numbers.
+#: These tables are indexed by the engine's numbers.
 NAMED_SIDES: Final = (None, BUY, SELL)
 STATUSES: Final = {int(each): cast("Status", word_for(each)) for each in OrdStatus}
 REASON_NAMES: Final = {int(each): each.name if each else None for each in Reason}
 
 
 class Decoder:
-    """Knows what the numbers of one engine mean to the caller."""
+    """Converts one engine's ticks, lots and ids into the values that the caller sees."""
 
     def __init__(self, engine: MatchingEngine, prices: Scale, quantities: Scale, *, floats: bool) -> None:
         self._engine = engine
@@ -34,12 +34,12 @@ class Decoder:
         return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
 
     def unknown_order(self) -> Order[Any]:
-        """The result of an amendment that has found no order."""
+        """The result of a cancel or amendment whose order was not found."""
         nothing = self.quantities[0]
         return Order(0, None, None, nothing, nothing, "rejected", "UNKNOWN_ORDER", 0, None)
 
     def open_order(self, order: OpenOrder) -> Order[Any]:
-        """An order as a query finds it."""
+        """Convert the engine's record of an open order into an ``Order``."""
         return Order(
             order_id=order.order_id,
             side=NAMED_SIDES[order.side],
@@ -55,7 +55,7 @@ class Decoder:
 
 
 def read_order(decoder: Decoder, answer: bytes, time: int) -> Order[Any]:
-    """The last state of the order that the first report is about, with all trades of the answer."""
+    """The final state of the order that the first report refers to, with all trades in the response."""
     reports = list(unpack_answer(answer))
     own = next(each for each in reversed(reports) if each.order_id == reports[0].order_id)
     fills = [each for each in reports if each.exec_type == ExecType.TRADE]
@@ -75,7 +75,7 @@ def read_order(decoder: Decoder, answer: bytes, time: int) -> Order[Any]:
 
 
 def read_trade(decoder: Decoder, taker: ReportRecord, maker: ReportRecord, time: int) -> Trade[Any]:
-    """The trade of two fills."""
+    """Build a trade from the fill reports of its two sides."""
     return Trade(
         trade_id=taker.trade_id,
         time=time,

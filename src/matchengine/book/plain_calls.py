@@ -1,8 +1,11 @@
-"""What an order book holds, and its frequent calls in plain Python, with all their checks and errors.
+"""The state of an order book, and its frequent calls in plain Python.
+
+A book must work without the compiled modules, and give the same results and errors with them.  All validation and all
+error messages are therefore on this path.
 
 Rules of this file.  All arguments are checked before the engine sees any of them.  Each call holds the lock while it
-uses the engine.  ``fast_calls.pyx`` replaces the calls, with equal results, and passes them on unless they are plainly
-right.
+uses the engine.  ``fast_calls.pyx`` overrides the calls with a compiled fast path, and falls back to these methods
+unless all arguments are clearly valid.
 """
 
 from __future__ import annotations
@@ -50,7 +53,8 @@ class PlainCalls(Generic[Value]):
         self.half_ticks = shared_scale("half tick", 5 * instrument.tick_size, instrument.price_decimals + 1)
         self.commands = Commands(self.prices, self.quantities)
         self.decoder = Decoder(engine, self.prices, self.quantities, floats=floats)
-        #: The engine needs a client id for each order.  Those without one get the numbers after FIRST_TEXT, up to this.
+        #: The engine needs a client id for every order, so orders without one get consecutive numbers above FIRST_TEXT.
+        #: This is the last number used.
         self.last_unnamed = last_unnamed
         self.price_values: dict[int, Value] = self.decoder.prices
         self.quantity_values: dict[int, Value] = self.decoder.quantities
@@ -59,7 +63,7 @@ class PlainCalls(Generic[Value]):
         self.lock = new_lock()
 
     def copy(self) -> Self:
-        """An independent one in the same state."""
+        """An independent copy in the same state."""
         with self.lock:
             twin = type(self)(self.engine.clone(), self.last_unnamed, floats=self.decoder.has_floats)
             if self.reporter:
@@ -67,7 +71,7 @@ class PlainCalls(Generic[Value]):
         return twin
 
     def switch_reports(self, *, is_on: bool) -> None:
-        """For a book that no other thread knows yet."""
+        """Turn reports on or off.  This takes no lock, so call it only before other threads can see the book."""
         if not is_on:
             self.reporter = None
         elif self.reporter is None:
@@ -87,7 +91,7 @@ class PlainCalls(Generic[Value]):
         /,
     ) -> Order[Value]:
         """See ``OrderBook.limit``."""
-        # The side may be any number that equals one, such as the 1.0 in a row of floats.
+        # Accept any number that equals a side, such as 1.0 from a row of floats.
         with suppress(KeyError, TypeError, ValueError):
             side = SIDES[side]
         return self._place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
@@ -114,7 +118,7 @@ class PlainCalls(Generic[Value]):
         cl_ord_id: SupportsIndex | str | None,
         terms: Mapping[str, Any],
     ) -> Order[Value]:
-        # The lock is free during the checks, because a caller's own type of number may read the book.
+        # Validate before taking the lock, because converting a caller's own number type may call back into the book.
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
         partner = terms.get("partner")
         command = self.commands.new_order(ord_type, side, quantity, price, terms, _oco_leg(partner, account))
@@ -209,26 +213,26 @@ class PlainCalls(Generic[Value]):
         if self.reporter:
             self.reporter.add(answer, self.time, command)
         order = self.read_order(answer)
-        # The engine's reports do not tell a stop price.
+        # The engine's reports carry no stop price, so query the order for it.
         found = self.engine.order_by_id(order.order_id) if order.remaining else None
         if found and found.stop_price:
             return structs.replace(order, stop_price=self.price_values[found.stop_price])
         return order
 
     def execute(self, records: bytes, text: bytes, /) -> bytes:
-        """The answer to the records of one command.  ``text`` is the record of its client id, or empty."""
+        """Execute one command's records, and return the response.  ``text`` is its client id's record, or empty."""
         return self.engine.execute(pack_batch(records, KIND_TEXT_ORDERS if text else KIND_ORDERS) + text, self.time)
 
     def read_order(self, answer: bytes, /) -> Order[Value]:
-        """The order that an answer is about, with all its trades."""
+        """The order that a response refers to, with all trades in the response."""
         return plain_answers.read_order(self.decoder, answer, self.time)
 
     def report(self, answer: bytes, time: int, /) -> None:
-        """Report an answer that sets no stop price.  The book must keep reports."""
+        """Pass a response to the reporter, which must exist.  The command must not have set a stop price."""
         cast("Reporter", self.reporter).add(answer, time)
 
     def trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
-        """Report an answer that is about no single order, and return its trades."""
+        """Report a response that concerns no single order, and return its trades."""
         if self.reporter:
             self.reporter.add(answer, self.time)
         return self.read_order(answer).trades if len(answer) > ANSWER_HEADER_BYTES else ()
@@ -280,10 +284,10 @@ class PlainCalls(Generic[Value]):
 
 
 def _oco_leg(partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
-    """The client id of the other leg.  That of an Order has to be looked up, and is FIRST_TEXT until then."""
+    """The client id of the other OCO leg.  For an ``Order``, FIRST_TEXT is a placeholder until the leg is looked up."""
     if not isinstance(partner, Order):
         return 0 if partner is None else parse_client_id("partner", partner)
     if partner.account != account:
         raise ValueError(f"partner: order {partner.order_id} is of account {partner.account}, and not of {account}")
-    # No order has this client id, so the engine rejects it if the leg has ended.
+    # No order has this client id, so the engine rejects the new order if the lookup finds that the leg has ended.
     return FIRST_TEXT

@@ -1,7 +1,8 @@
-"""The loops over the rows of a replay, and over price levels.  ``fast_rows.pyx`` has equal results.
+"""The inner loops of a replay, over rows and over price levels.  ``fast_rows.pyx`` gives the same results.
 
-Rules of this file.  Each row is executed after what is due by its time.  The engine's reports are returned without a
-header, and their field ``command`` is the number of a row.  For what was due, that is the row which follows.
+Rules of this file.  Before each row, the timed events that are due by the row's time are processed.  The engine's
+reports are returned without a header, and their ``command`` field holds the row number.  Reports of timed events get
+the number of the row that follows them.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ _POSITION_AT: Final = 4
 
 
 def counts_of(scale: Scale, values: list[Any]) -> list[int]:
-    """The steps in each value; 0 for those that the caller has to check singly, among which are all wrong ones."""
+    """Convert values to ticks or lots.  The caller must recheck each value that gives 0, as every invalid one does."""
     with suppress(TypeError, ValueError):
         return [scale.count(scale.name, value) for value in values]
     return [0] * len(values)
 
 
 class DepthWriter:
-    """Fills the arrays of ``empty_depth``, whose rows have so many ``levels``."""
+    """Fills the arrays from ``empty_depth``, each row of which holds ``levels`` price levels."""
 
     def __init__(
         self, engine: MatchingEngine, prices: Scale, quantities: Scale, depth: dict[str, Any], levels: int
@@ -43,7 +44,7 @@ class DepthWriter:
         self._levels = levels
 
     def write(self, row: int) -> None:
-        """Write the present price levels into a row, with its padding."""
+        """Write the current price levels into a row, and pad missing levels with NaN and 0."""
         for side, levels in zip(("bid", "ask"), self._engine.depth(INSTRUMENT, self._levels), strict=True):
             missing = self._levels - len(levels)
             prices = [_nearest_float(ticks, self._prices) for ticks, _, _ in levels]
@@ -54,7 +55,7 @@ class DepthWriter:
 
 
 class RowRunner:
-    """Executes the arrays of ``Rows``; all new orders must have ids.  A ``writer`` gets the levels after each row."""
+    """Executes the arrays of ``Rows``; all new orders must have ids.  A ``writer`` records the depth after each row."""
 
     def __init__(
         self, engine: MatchingEngine, commands: Any, times: Any, attributes: Any, writer: DepthWriter | None
@@ -66,11 +67,11 @@ class RowRunner:
         self._writer = writer
 
     def add_texts(self, records: bytes) -> None:
-        """Tell the engine the text ids of the next rows."""
+        """Register the string client ids of the next rows with the engine."""
         self._engine.execute(pack_batch(b"", KIND_TEXT_ORDERS) + records, self._engine.time)
 
     def advance_to(self, time: int, next_row: int) -> bytearray:
-        """Move the clock, and return the reports of what was due."""
+        """Advance the clock, and return the reports of the timed events that were due."""
         return self._execute(b"", time, next_row)
 
     def run(self, start: int, end: int) -> bytearray:
@@ -85,11 +86,11 @@ class RowRunner:
         return reports
 
     def _end_of_group(self, start: int, end: int) -> int:
-        """A batch of the engine is slow to start, so it takes all rows between which nothing can fall due."""
+        """The end of the run of rows with no timed event between them, which share a batch to save its overhead."""
         if self._writer is not None or self._attributes is not None:
             return start + 1
         now = self._times[start]
-        # A row can itself make something due: the end of a volatility auction, or that of a DAY order.
+        # A row can itself schedule an event: the end of a volatility auction, or the expiry of a DAY order at midnight.
         if self._engine.rule(INSTRUMENT, Rule.AUCTION_TIME):
             return bisect_right(self._times, now, start, end)
         next_due = min(self._engine.next_end() or MAX_INT64, now - now % A_DAY + A_DAY)

@@ -1,4 +1,4 @@
-"""What an order book returns.  None of it changes afterwards."""
+"""The immutable records that an order book returns."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ if TYPE_CHECKING:
 
     Value = typing_extensions.TypeVar("Value", default=Decimal, covariant=True)  # noqa: PLC0105 - the manual shows it
 else:
-    # Python 3.11 has no default.  msgspec decodes a plain ``Order`` by the bound.
+    # TypeVar has no default in Python 3.11. msgspec uses the bound to decode an unparameterized ``Order``.
     Value = TypeVar("Value", bound=Decimal)
 
 
 def _text(value: object) -> str:
-    """A price or a quantity with its own digits, and without an exponent."""
+    """Format a price or a quantity with its own digits, and without an exponent."""
     return f"{Decimal(str(value)):f}"
 
 
 class Trade(NamedTuple, Generic[Value]):
-    """A trade between an incoming order, the taker, and a resting one, the maker.  ``time`` is that of the book.
+    """A trade between an incoming order, the taker, and a resting order, the maker.  ``time`` is the book's time.
 
     An auction has no taker, so ``taker_side`` is None, and the buyer stands in the taker's place.  Read the fields by
     their names, because later versions may add some.
@@ -91,7 +91,7 @@ class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
 
     @property
     def own_trades(self) -> tuple[Trade[Value], ...]:
-        """Those of ``trades`` in which this order took part."""
+        """The ``trades`` in which this order took part."""
         return tuple(each for each in self.trades if self.order_id in (each.taker_order_id, each.maker_order_id))
 
     def __repr__(self) -> str:
@@ -105,11 +105,11 @@ class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
 
 
 class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
-    """One thing that has happened to an order, as in an execution report of FIX.
+    """One event in the life of an order, like a FIX execution report.
 
-    ``order`` is the order's state just after it, without ``trades``.  ``trade`` is the trade of a fill, of which each
-    side gets a report.  ``time`` is that of the book.  ``reason`` says why the book has acted or refused, also if the
-    order stays open.  The type "restated" means that the book has lowered the quantity, or moved a trailing stop.
+    ``order`` is the order's state just after the event, without ``trades``.  For a fill, ``trade`` is the trade; each
+    side gets its own report.  ``time`` is the book's time.  ``reason`` says why the book acted or refused, even if the
+    order stays open.  The type "restated" means that the book has reduced the quantity, or moved a trailing stop.
     """
 
     order: Order[Value]
@@ -165,13 +165,13 @@ class Uncrossing(msgspec.Struct, Generic[Value], frozen=True):
 
 
 class Replay(msgspec.Struct, frozen=True, eq=False):
-    """What the rows of :meth:`OrderBook.replay` have caused.
+    """The result of :meth:`OrderBook.replay`.
 
     ``trades`` has a NumPy array for each attribute of :class:`Trade`, and the ``row`` that caused the trade.  Its
-    ``price`` and ``quantity`` are the nearest floats, and ``ticks`` and ``lots`` the exact numbers.  A side or a client
-    id that is None, or a text, is 0 there; but if the table has text ids, all client ids are texts, and None is "".
-    If the table has the column ``message``, so do the trades.  A trade that follows from the last step of the clock to
-    ``until`` has the number of the next row, and no message.
+    ``price`` and ``quantity`` are the nearest floats, and ``ticks`` and ``lots`` the exact numbers.  A side that is
+    None becomes 0, and so does a client id that is None or a string.  If the table has string ids, however, all client
+    ids are strings, and None becomes "".  If the table has the column ``message``, so do the trades.  A trade caused by
+    the final advance of the clock to ``until`` has the number of the next row, and no message.
 
     ``order_ids`` has the id of each row's new order, or 0.  ``rejections`` has the reason for each row that was
     rejected.  Rows count from 0 in each replay, whatever index the table has.

@@ -1,4 +1,8 @@
-"""Executes the rows of a table in batches, and collects their trades as columns."""
+"""Executes the rows of a table in batches, and collects their trades as columns.
+
+A call for each row would spend most of its time on Python objects.  A replay passes packed commands to the engine, and
+reads the packed reports with NumPy.
+"""
 
 from __future__ import annotations
 
@@ -24,18 +28,18 @@ with needs_extra("data"):
     from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
     from matchengine.book.tables import Table, is_table
 
-#: ``layout.REPORT``.  Its ids have a sign here, so those from FIRST_TEXT are negative.
+#: ``layout.REPORT`` as a NumPy dtype.  The ids are signed here, so client ids from FIRST_TEXT up read as negative.
 _REPORT: Final = record_type(
     ("u1", "exec_type ord_status side reason"),
     ("<u4", "command instrument account"),
     ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
 )
 _REASON_NAMES: Final = {each.value: each.name for each in Reason}
-#: Floats hold every whole number below this.
+#: A float represents every integer below this exactly.
 _MAX_EXACT_FLOAT: Final = 2**53
-#: The commands of so many rows fit a batch of the engine, and so do their texts.  Ctrl-C acts between two batches.
+#: The most rows whose commands, and whose string ids, fit into one batch.  Ctrl-C takes effect between batches.
 _BATCH_ROWS: Final = MAX_COMMANDS
-#: A reporter skips the header of an answer.
+#: A dummy header for bare reports, because the reporter expects a response and skips its header.
 _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 
 
@@ -133,7 +137,7 @@ class Replayer:
         return reports
 
     def _named(self, commands: Array) -> Array:
-        """With an id for each new order that has none.  The rows stay as they are, because other books may use them."""
+        """The commands, with an id for each new order that lacks one.  Ids go into a copy: books may share the rows."""
         is_unnamed = (commands["type"] == CommandType.NEW.value) & (commands["cl_ord_id"] == 0)
         if count := int(is_unnamed.sum()):
             # NumPy would copy records field by field, which is several times as slow.
@@ -151,7 +155,7 @@ class Replayer:
 
 
 def _messages_of(trade_rows: Array, messages: Array) -> Array:
-    # The last step of the clock has no message.
+    # Trades from the final advance of the clock have no row, and so no message.
     if (trade_rows == len(messages)).any():
         messages = np.append(messages, np.array(None))
     result: Array = messages[trade_rows]
@@ -179,7 +183,7 @@ class _Outcomes:
         fills = reports.compress(kinds == ExecType.TRADE.value)
         self._fills += fills.view(np.uint8).data
         if self._texts is not None:
-            # The engine soon forgets the text of an order that has ended.
+            # Look up the string ids now, because the engine soon evicts the id of an order that has ended.
             ids = zip(fills["account"].tolist(), fills["cl_ord_id"].astype(np.uint64).tolist(), strict=True)
             self._texts += [str(self._decoder.client_id(account, number) or "") for account, number in ids]
 

@@ -1,9 +1,11 @@
-"""Turns the engine's answers into reports, and keeps those until the caller takes them.
+"""Turns the engine's responses into reports, and keeps the reports until the caller takes them.
 
-Rules of this file.  The last report about an open order has the state that a query finds.  The engine's reports have no
-stop price, and it moves a trailing stop without one.  So the reporter must get the answer of each command before the
-engine executes the next command, and asks for what is missing.  ``fast_reading.pyx`` makes equal reports
-of an answer that is about no stop.
+The engine's reports carry no stop price, and the engine moves a trailing stop without any report.  The reporter fills
+these gaps by querying the engine.
+
+Rules of this file.  The last report about an open order shows the same state as a query.  The reporter must therefore
+get each command's response before the engine executes the next command.  ``fast_reading.pyx`` builds the same reports
+for responses that involve no stop.
 """
 
 from __future__ import annotations
@@ -28,15 +30,15 @@ class Reporter:
         self._engine = engine
         self._decoder = decoder
         self.untaken: list[Report[Any]] = []
-        #: The ticks of each untriggered stop as last reported, by its order id.
+        #: The last reported stop price of each untriggered stop, in ticks, by order id.
         self.stops: dict[int, int] = {}
-        #: The ids of those that trail.
+        #: The order ids of the trailing stops among them.
         self._trailing: set[int] = set()
 
     def add(self, answer: bytes, time: int, command: CommandRecord | None = None) -> None:
-        """Report the answer to one command, or the joined notices of one step of the clock, which may be empty.
+        """Report the response to one command, or the joined notices of one advance of the clock, which may be empty.
 
-        The ``command`` is needed for its stop price, which the engine has forgotten if the stop was triggered at once.
+        ``command`` supplies the stop price, which the engine no longer has if the stop was triggered at once.
         """
         given = command.attributes if command else None
         stop = given.stop_price if given and not given.trail else 0
@@ -71,7 +73,7 @@ class Reporter:
     def _order(self, record: ReportRecord) -> Order[Any]:
         decoder = self._decoder
         stop = self.stops.get(record.order_id)
-        # A rejected amendment has the id that it asked for, and the order keeps its own.
+        # A rejected amendment's ClOrdID is the id that it requested.  The order still has the OrigClOrdID.
         name = record.orig_cl_ord_id if record.exec_type == ExecType.CANCEL_REJECTED else record.cl_ord_id
         return Order(
             order_id=record.order_id,
@@ -94,9 +96,9 @@ class Reporter:
                 self.untaken.append(Report(self._decoder.open_order(found), "restated", None, time, None))
 
     def find_stops(self) -> None:
-        """Learn the stops of an engine that had orders before it had a reporter."""
+        """Find the existing stops, when reports are turned on for a book that already has orders."""
         missing, order_id, _ = self._engine.totals()
-        # The engine lists orders only by account, and does not list its accounts.
+        # The engine lists orders only by account, and cannot list its accounts, so scan the order ids downwards.
         while missing:
             if self._engine.order_by_id(order_id):
                 self._note_stop(order_id)
@@ -104,7 +106,7 @@ class Reporter:
             order_id -= 1
 
     def copy(self, engine: MatchingEngine, decoder: Decoder) -> Reporter:
-        """One in the same state, for a clone of the engine."""
+        """A reporter in the same state, for a clone of the engine."""
         twin = Reporter(engine, decoder)
         twin.untaken = self.untaken.copy()
         for order_id in self.stops:
@@ -112,7 +114,10 @@ class Reporter:
         return twin
 
     def state(self) -> dict[str, Any]:
-        """What a pickle keeps.  It names no class that is newer than the format, whose check has the clearer error."""
+        """The state for a pickle, with reports as tuples.
+
+        An older version that lacks ``Report`` then gets as far as the format check, which has the clearer error.
+        """
         reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self.untaken]
         return {"reports": reports, "stops": [*self.stops]}
 
@@ -124,5 +129,5 @@ class Reporter:
 
 
 def _is_about_order(record: ReportRecord) -> bool:
-    """The summary of a mass cancel is about no order, and nor is the rejection of an amendment that has found none."""
+    """False for the summary of a mass cancel, and for the rejection of an amendment whose order was not found."""
     return bool(record.order_id) or record.exec_type == ExecType.REJECTED

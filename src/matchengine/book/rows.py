@@ -1,7 +1,8 @@
-"""Checks the rows of a table, and turns them into the engine's commands.
+"""Validates the rows of a table, and turns them into the engine's commands.
 
-Rules of this file.  A row means what the call of its action means, with the row's cells as keywords.  NumPy makes the
-commands of plain rows.  A row with further terms goes through the code of a single call.
+Rules of this file.  A row means the same as a call of the method that its action names, with the row's cells as
+keywords.  The commands of simple rows are built in bulk with NumPy.  A row with optional terms, such as a stop price,
+goes through the same code as a single call.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from matchengine.exchange.types import CommandType, OrderFlag, OrdType, ReplaceF
 
 
 def record_type(*groups: tuple[str, str]) -> np.dtype[Any]:
-    """The type of a packed record; each group has a type and the names of its fields."""
+    """The dtype of a packed record; each group is a NumPy type and the space-separated names of its fields."""
     return np.dtype([(name, kind) for kind, names in groups for name in names.split()])
 
 
@@ -44,12 +45,12 @@ _ACTIONS: Final = {
     "replace": _REPLACE,
     "new": _NEW,
 }
-#: By the numbers of the actions.  An amendment has its mode in the place of an order type.
+#: These arrays are indexed by action.  A REPLACE has no order type, so that field holds its ReplaceFlag bits.
 _TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE], "u1")
 _KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
 _ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
 _DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
-#: With the words that a file of orders has.
+#: Also accepts the words that order files use.
 _TIMES_IN_FORCE: Final = arguments.TIMES_IN_FORCE | {
     "opening": arguments.TIMES_IN_FORCE["at-the-opening"],
     "close": arguments.TIMES_IN_FORCE["at-the-close"],
@@ -63,19 +64,19 @@ _MAX_UNEXPLAINED: Final = 2**32 - 1
 class Rows(msgspec.Struct, frozen=True, eq=False):
     """Checked rows, which :meth:`OrderBook.replay` takes in place of a table.  ``len`` counts them."""
 
-    #: The units and decimals of the tick and of the lot, in which the commands count.
+    #: The units and decimals of the tick size and the lot size in which the commands are expressed.
     steps: tuple[int, int, int, int]
     commands: Any
     times: Any
-    #: Each row's record that goes before its command, and its record that tells a text id, as bytes.  These and the
-    #: other arrays are None if the table has nothing for them.
+    #: For each row, as bytes: the attribute record that precedes its command, and the record of its string client id.
+    #: These and the following arrays are None if the table has no such data.
     attributes: Any
     texts: Any
     messages: Any
     unexplained: Any
 
     def part(self, start: int, end: int) -> Rows:
-        """These rows, without a copy of them."""
+        """A view of the rows from ``start`` to ``end``; nothing is copied."""
         arrays = {name: value for name, value in structs.asdict(self).items() if isinstance(value, np.ndarray)}
         return structs.replace(self, **{name: array[start:end] for name, array in arrays.items()})
 
@@ -111,7 +112,7 @@ def parse_rows(table: Table, prices: Scale, quantities: Scale, now: int) -> Rows
 def _actions(table: Table) -> Array:
     every_row = np.ones(table.length, bool)
     if "action" in table:
-        # A mapping from a feed's own words leaves the cells of its other events empty, and those are no limit orders.
+        # Mapping a feed's event names to actions leaves unmapped events empty.  Those must not default to limit orders.
         table["action"].require(every_row, "each row needs an action if the table has this column")
     actions = table["action"].choices(_ACTIONS, every_row).astype(np.uint8)
     is_new = actions == _NEW
@@ -171,7 +172,7 @@ def _replace_flags(table: Table, is_replace: Array) -> Array:
 
 
 def _add_terms(table: Table, actions: Array, commands: Array, maker: Commands) -> Array | None:
-    """Rewrite the commands of the rows with further terms, and return the attributes of all rows."""
+    """Rebuild the commands of the rows that have optional terms, and return the attribute records of all rows."""
     terms_by_row = _further_terms(table, actions)
     if not terms_by_row:
         return None

@@ -1,7 +1,10 @@
-"""A caller's numbers as whole ticks or lots, and back as exact decimals or the nearest floats.
+"""Converts a caller's numbers to whole ticks or lots, and back to exact decimals or the nearest floats.
 
-Rules of this file.  Nothing is rounded but the error of binary floats.  No result depends on the decimal context.
-``fast_numbers.pyx`` has equal results.
+The engine counts in integers, but callers pass floats such as 0.1 + 0.2, which are not exact multiples of a tick.  A
+step is one tick or one lot.
+
+Rules of this file.  Only the representation error of binary floats is rounded away.  No result depends on the decimal
+context.  ``fast_numbers.pyx`` gives the same results.
 """
 
 from __future__ import annotations
@@ -21,13 +24,13 @@ from matchengine.exchange.types import MAX_INT64
 #: An ``int``, ``str``, ``Decimal`` or ``float``, or a scalar of NumPy.
 Number: TypeAlias = str | SupportsFloat
 
-#: The part of a step by which a float may miss it.  Sums and differences of prices collect errors far below that.
+#: The fraction of a step by which a float may miss a multiple.  Sums and differences of prices err by far less.
 FLOAT_SLACK: Final = 1e-6
-#: A float whose own precision is coarser than this part of a step counts as the decimal that it prints as.
+#: A float whose own precision is coarser than this fraction of a step is read as the decimal that it prints as.
 MAX_FLOAT_SLACK: Final = 0.01
-#: Its products are never rounded.
+#: A decimal context in which multiplication never rounds.
 EXACT: Final = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, traps=[])
-#: Orders and trades with equal values share them, which saves memory.  All books with one step share so many.
+#: The size of a scale's cache, which all books with that step share.  Sharing equal values among records saves memory.
 _REMEMBERED: Final = 4096
 
 _Key = TypeVar("_Key")
@@ -35,7 +38,7 @@ _Value = TypeVar("_Value")
 
 
 class _Table(dict[_Key, _Value]):
-    """Remembers the results of a function.  A lookup takes less than half as long as a call of ``lru_cache``."""
+    """A bounded cache of a function's results.  A lookup takes less than half as long as a call of ``lru_cache``."""
 
     def __init__(self, compute: Callable[[_Key], _Value]) -> None:
         self._compute = compute
@@ -48,7 +51,7 @@ class _Table(dict[_Key, _Value]):
 
 
 class Scale:
-    """The multiples of a step, which is ``units`` of 10^-``decimals``; ``name`` is for errors."""
+    """The multiples of a step, which is ``units`` times 10^-``decimals``; ``name`` appears in error messages."""
 
     def __init__(self, name: str, units: int, decimals: int) -> None:
         self.name = name
@@ -61,7 +64,7 @@ class Scale:
         self.floats: dict[int, float] = _Table(lambda count: count * units / 10**decimals)
 
     def results(self, *, floats: bool) -> dict[int, Any]:
-        """What a caller gets for each number of steps."""
+        """The table from a number of steps to the float or Decimal that the caller gets."""
         return self.floats if floats else self.values
 
     def count(self, field: str, value: Number, lowest: int = 1, highest: int = MAX_INT64) -> int:
@@ -74,7 +77,7 @@ class Scale:
         return steps.numerator
 
     def steps_in(self, field: str, value: Number) -> Fraction | int:
-        """As :meth:`count`, for any finite number."""
+        """The number of steps in any finite value, which may be a fraction or out of range, unlike in :meth:`count`."""
         if epsilon := _epsilon_of(value):
             steps = float(value) / self.float_step
             if abs(steps) <= MAX_INT64 and is_near(steps, whole := round(steps), epsilon):
@@ -102,19 +105,19 @@ def parse_scale(name: str, step: Number) -> Scale:
 
 
 def is_near(steps: Any, whole: Any, epsilon: float) -> Any:
-    """Whether a number of steps misses a whole one only by the error of a float.  It also takes NumPy's arrays."""
+    """Whether ``steps`` differs from ``whole`` only by floating-point error.  The arguments may be NumPy arrays."""
     slack = FLOAT_SLACK + 2 * epsilon * abs(steps)
     return (abs(steps - whole) <= slack) & (slack <= MAX_FLOAT_SLACK)
 
 
 def shown(value: object) -> str:
-    """A value for an error, shortened."""
+    """Format a value for an error message, truncated if it is long."""
     text = repr(str(value)) if isinstance(value, str) else str(Decimal(value) if type(value) is int else value)
     return text if len(text) <= MAX_TEXT else f"{text[:MAX_TEXT]}..."
 
 
 def _epsilon_of(value: object) -> float:
-    """The relative precision of a float, as far as Python's own floats have it; 0 for any other value."""
+    """The machine epsilon of a float's type, but no finer than for Python's float; 0 for any other value."""
     if isinstance(value, float):
         return sys.float_info.epsilon
     numpy = sys.modules.get("numpy")

@@ -1,7 +1,9 @@
-"""Finds the columns of a replay in a table and in keywords.
+"""Finds the columns of a replay in a table and in keyword arguments.
 
-Rules of this file.  A column that might change the meaning of a row is read or refused, unless the caller ignores it.
-Names are judged as those of a CSV file are.
+A misspelt or unsupported column that was silently dropped would replay other orders than the caller meant.
+
+Rules of this file.  A column that might change the meaning of a row is either read or refused, unless the caller lists
+it in ``ignore``.  Column names are matched in the same way as the headers of a CSV file.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ _NAMES: Final = (
     *("symbol", "message", "unexplained"),
 )
 _NAMES_BY_KEY: Final = {column_key(name): name for name in _NAMES}
-#: Other names for a column.  If the table lacks that column, one of these was probably meant to be it.
+#: Likely misnamings of a column.  If the table lacks the column, an unknown name that matches is an error.
 _NEAR_MISSES: Final = {
     "time": re.compile(r"time|date|stamp|^ts(event|recv)?$"),
     "cl_ord_id": re.compile(r"orderid|^o?id$"),
@@ -63,7 +65,7 @@ class Table:
         return self._columns.get(name) or Column(name, None, self.length)
 
     def _leave_out(self, column: Column) -> None:
-        # pandas numbers the rows of a CSV file in a column without a name.
+        # pandas writes its row index to a CSV file as a column without a name.
         if column.is_empty.all() or not column.name:
             return
         row = int(column.is_empty.argmin())
@@ -78,12 +80,12 @@ class Table:
 
 
 def is_table(given: Any) -> bool:
-    """Whether it has columns with names."""
+    """Whether the argument is a table with named columns, rather than a single column."""
     return isinstance(given, Mapping) or _labels_of(given) is not None
 
 
 def _labels_of(table: Any) -> Any:
-    # The attributes of a column of pandas include the labels of its rows.
+    # Look at the type, because a pandas Series exposes its row labels as attributes of the instance.
     for attribute in ("column_names", "columns"):
         if hasattr(type(table), attribute):
             return getattr(table, attribute)
