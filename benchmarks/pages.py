@@ -25,7 +25,7 @@ BENCHMARKS = "benchmarks/README.md"
 #: The name of a block that compares a part with an earlier release begins with this.
 BESIDE = "beside_"
 #: Each block has its place in one of these pages.
-PAGES = (PERFORMANCE, "docs/guides/scaling.md", "docs/guides/non-voters.md", BENCHMARKS, "README.md")
+PAGES = (PERFORMANCE, "docs/guides/scaling.md", BENCHMARKS, "README.md")
 
 #: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {

@@ -115,16 +115,22 @@ def test_freqtrades_configuration_leaves_its_ccxt_no_address_at_binance():
     assert set(re.findall("//([^/']*)", addresses)) == {"127.0.0.1:8080"}
 
 
-@pytest.mark.parametrize("name", ["freqtrade", "hummingbot"])
-def test_a_page_names_the_tested_version(name):
+@pytest.mark.parametrize(("name", "page"), [("freqtrade", "freqtrade.md"), ("hummingbot", "bot-frameworks.md")])
+def test_a_page_names_the_tested_version(name, page):
     (version,) = re.findall(f"(?m)^{name}==(.*)$", (HERE / f"{name}.txt").read_text())
-    assert version in (ROOT / "docs" / "guides" / f"{name}.md").read_text()
+    assert version in (ROOT / "docs" / "guides" / page).read_text()
+
+
+def settings_of(framework):
+    """The guide's blocks for spot and for futures."""
+    blocks = run_by(__file__, "docs/guides/bot-frameworks.md")
+    return {"hummingbot": blocks[:2], "nautilus": blocks[2:]}[framework]
 
 
 @pytest.mark.nightly
 @also_aged
 def test_nautilus(tmp_path, is_aged):
-    configuration, _ = run_by(__file__, "docs/guides/nautilus.md")
+    configuration, _ = settings_of("nautilus")
     (tmp_path / "configured.py").write_text(configuration.text)
     play("nautilus", tmp_path, SPOT, "round_trips.py", "python -m nautilus_bot", is_aged=is_aged)
 
@@ -132,21 +138,21 @@ def test_nautilus(tmp_path, is_aged):
 @pytest.mark.nightly
 def test_nautilus_in_a_contract(tmp_path):
     """The strategy buys only when it has both quotes and trades."""
-    spot, futures = run_by(__file__, "docs/guides/nautilus.md")
+    spot, futures = settings_of("nautilus")
     (tmp_path / "configured.py").write_text(re.sub(r"data = .*\nexecution = .*\n", futures.text, spot.text))
     play("nautilus", tmp_path, FUTURES, "futures_trips.py", "round-trips", "python -m nautilus_bot")
 
 
 @pytest.mark.nightly
 def test_hummingbot(tmp_path):
-    configuration, _ = run_by(__file__, "docs/guides/hummingbot.md")
+    configuration, _ = settings_of("hummingbot")
     (tmp_path / "configured.py").write_text(configuration.text)
     play("hummingbot", tmp_path, SPOT, "round_trips.py", "python -m hummingbot_bot")
 
 
 @pytest.mark.nightly
 def test_hummingbot_in_a_contract(tmp_path):
-    _, configuration = run_by(__file__, "docs/guides/hummingbot.md")
+    _, configuration = settings_of("hummingbot")
     (tmp_path / "configured.py").write_text(configuration.text)
     play("hummingbot", tmp_path, FUTURES, "futures_trips.py", "round-trips", "python -m hummingbot_bot")
 

@@ -256,18 +256,29 @@ def test_the_architecture_names_existing_files(name):
     assert [path for path in named if not (package / path).exists() and not (ROOT / path).exists()] == []
 
 
+def layers_of(contract):
+    """The layers of a contract of import-linter, from the top."""
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    (layers,) = [each["layers"] for each in contracts if each["id"] == contract]
+    return layers
+
+
+def test_the_architecture_gives_each_package_the_layer_that_is_enforced():
+    rows = re.findall(r"\| (`[^|]*`) \| (\d+) \|", (ROOT / "docs/internals/architecture.md").read_text())
+    shown = {name: int(layer) for packages, layer in rows for name in re.findall(r"`(\w+)", packages)}
+    layers = enumerate(reversed(layers_of("rooms")))
+    assert shown == {name: number for number, layer in layers for name in layer.split(" | ")}
+
+
 @pytest.mark.parametrize(
     ("page", "heading", "contract"),
     [
         ("AGENTS.md", "# Layout", "rooms"),
-        ("docs/internals/architecture.md", "## Layers", "rooms"),
         ("docs/internals/node.md", "## Layers of the library", "replication"),
     ],
 )
 def test_layers_are_listed_in_the_order_that_is_enforced(page, heading, contract):
-    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
-    (layers,) = [each["layers"] for each in contracts if each["id"] == contract]
-    depths = {name: depth for depth, layer in enumerate(layers) for name in layer.split(" | ")}
+    depths = {name: depth for depth, layer in enumerate(layers_of(contract)) for name in layer.split(" | ")}
     section = (ROOT / page).read_text().partition(f"\n{heading}\n")[2].partition("\n#")[0]
     rows = " ".join(re.findall(r"^[-|] .*", section, re.MULTILINE))
     listed = [name for name in re.findall(r"(\w+)(?:/|\.py)`", rows) if name in depths]

@@ -142,8 +142,8 @@ def markets_at(address):
 
 
 def shown_commands():
-    """Those of docs/guides/containers.md for Docker."""
-    return [block.text.strip() for block in run_by(__file__, "docs/guides/containers.md")]
+    """Those of docs/guides/deployment.md for Docker."""
+    return [block.text.strip() for block in run_by(__file__, "docs/guides/deployment.md")]
 
 
 def test_docker_compose_takes_the_file():

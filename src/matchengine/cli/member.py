@@ -46,7 +46,7 @@ def add(
         host:port at which the other nodes reach the new node.
     nonvoter
         Keep the node as a non-voter, which offloads reads, feeds and exports from the voters; see
-        docs/guides/non-voters.md.
+        docs/guides/scaling.md.
 
     """
     if not id:

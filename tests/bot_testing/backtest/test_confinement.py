@@ -180,7 +180,7 @@ def test_without_a_fence_the_import_of_a_compiled_client_ends_the_run(backtest, 
     text = "with contextlib.suppress(BaseException): import nautilus_trader\nprint('has continued')"
     run = backtest(text, launcher=(sys.executable, "-c", WITHOUT_FENCE))
     assert run.exit_code == 2
-    assert "docs/guides/nautilus.md" in run.stderr
+    assert "docs/guides/bot-frameworks.md" in run.stderr
     assert "has continued" not in run.stderr
 
 

@@ -281,7 +281,7 @@ class ExchangeClient(FuturesClient):
     ) -> list[pb.Report]:
         """Send any number of commands in order, and return their reports, whose ``command`` indexes ``commands``.
 
-        Concurrent calls execute in the order in which they were made, but a call with more than MAX_GATHERED commands
+        Concurrent calls execute in the order in which they were made, but a call with more than 447 commands
         (half as many with conditions or futures terms) is split, and other calls may run between its parts.  Raises
         RefusedError for an oversized command, and UnknownOutcomeError if no report arrives for ``timeout_s``.
 

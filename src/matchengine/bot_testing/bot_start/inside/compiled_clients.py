@@ -18,7 +18,7 @@ class CompiledClient(NamedTuple):
 
 
 _CLIENTS: Final = (
-    CompiledClient("nautilus_trader", "NautilusTrader", "docs/guides/nautilus.md"),
+    CompiledClient("nautilus_trader", "NautilusTrader", "docs/guides/bot-frameworks.md"),
     CompiledClient("ccapi", "CCAPI", "docs/guides/connect-a-bot.md"),
 )
 
