@@ -1,9 +1,10 @@
-"""Takes commands out of a batch of orders, and their reports out of its answer.
+"""Extracts some of the commands from a batch of orders, and their reports from its answer.
 
-A batch of a gateway has the requests of many clients.  These functions are for the few that are late or repeated.
+A gateway's batch combines the requests of many clients.  If a few of those requests are late or are retries, they have
+to be handled apart from the rest of the batch.
 
 Rules of this file.  The results are replicated, so nothing here raises an error, whatever bytes it gets.  Commands are
-named by their positions, as reports name them.
+identified by their position in the batch, as in reports.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ from matchengine.exchange.types import CommandType
 
 
 def only_commands(batch: bytes, wanted: Sequence[range]) -> bytes:
-    """A gateway's batch of kind 8 with only some of its commands; empty, which is malformed, for any other bytes.
+    """A gateway's batch (kind 8) cut down to the ``wanted`` commands; any other input gives b"", a malformed batch.
 
-    The texts of all client ids stay, because the exchange only remembers them.
+    All text client ids are kept, which is harmless: the exchange only records them.
     """
     try:
         header = batch_header(batch)
@@ -71,7 +72,7 @@ def _kept_records(orders: bytes, wanted: Sequence[range]) -> list[bool]:
 
 
 def _only_records(orders: bytes, is_kept: list[bool], kept_before: list[int]) -> bytes:
-    """A batch of kind 1, 4 or 7 with only some of its records, and with the changes of sessions that stand at those."""
+    """A batch of kind 1, 4 or 7 with only the kept records, and the session changes attached to those records."""
     kind = batch_header(orders).kind
     end = BATCH_HEADER_BYTES + len(is_kept) * COMMAND_BYTES
     rest = orders[end:]
@@ -88,7 +89,7 @@ def _only_records(orders: bytes, is_kept: list[bool], kept_before: list[int]) ->
 
 
 def partial_answers(answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
-    """For each range of commands, the answer that they would have got alone; None if that is above ``max_bytes``.
+    """For each range of commands, an answer with only their reports; None if it would exceed ``max_bytes``.
 
     The ``answer`` is in chunks of whole reports, as the engine makes them.  Only the results are copied.
     """
@@ -117,7 +118,7 @@ def _reports_about(reports: memoryview, commands: range) -> memoryview:
 
 
 def _renumbered(parts: Sequence[memoryview], first_command: int) -> bytes:
-    """The reports with positions that count from a command."""
+    """The reports, with their command positions renumbered so that ``first_command`` becomes 0."""
     reports = bytearray().join(parts)
     if reports:
         positions = report_commands(memoryview(reports))

@@ -10,7 +10,7 @@ events; and changing a calendar never causes a trade.
 
 ::
 
-    batch     = header, whose count is that of the numbers | u8 action | u8 length | name | u32 instrument* | timetable
+    batch     = header, whose count is the instrument count | u8 action | u8 length | name | u32 instrument* | timetable
     timetable = i64 since | i64 until | u8 phase at since | u16 bytes | u16 instants | definition
                 | (i64 time | u8 event)*
     table     = u32 calendars | (u8 length | name | u32 instruments | u32 instrument* | timetable)*, by name

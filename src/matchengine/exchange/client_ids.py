@@ -1,7 +1,7 @@
-"""Client order ids as texts, which the exchange keeps as numbers.
+"""Maps text client order ids (ClOrdID) to the 64-bit numbers that the exchange works with.
 
-A text that is a decimal number below 2^63 is that number.  Any other text has a number from 2^63 on, which is made from
-its hash.  The exchange remembers such texts for a while, so that reports can be read.
+A decimal number below 2^63 maps to itself.  Any other text is hashed to a number from 2^63 on.  The exchange remembers
+such texts for a while, so that reports can show the original id.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from hashlib import blake2b
 
-#: As FIX, Binance and Coinbase clients use them.
+#: The maximum length of a text id, which suits FIX, Binance and Coinbase clients.
 MAX_TEXT_ID: Final = 36
-#: Numbers of texts begin here.
+#: The lowest number of a hashed text id.
 FIRST_TEXT: Final = 2**63
-#: The texts of this many finished orders are remembered, at least.
+#: The exchange remembers the text ids of at least this many finished orders.
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.
@@ -32,7 +32,7 @@ _TEXTS_PER_BLOCK: Final = 4096
 
 
 def number_of(text: str) -> int:
-    """The number of a client order id, or 0 for a text that is not one."""
+    """The number for a client order id, or 0 if the text is not a valid id."""
     if not text.isascii() or not _IS_TEXT(raw := text.encode()):
         return 0
     return int(raw) if _is_number(raw) else _number(raw)
@@ -40,12 +40,12 @@ def number_of(text: str) -> int:
 
 def _is_number(text: bytes) -> bool:
     """Whether a text is a decimal number below 2^63."""
-    # Not with zeros in front: 007 and 7 are two texts, and only one of them can be the number.
+    # No leading zeros: "007" and "7" are different ids, so only one of them can map to 7.
     return text.isdigit() and not text.startswith(b"0") and int(text) < FIRST_TEXT
 
 
 def _number(text: bytes) -> int:
-    # Every node has to find the same number.  Python's own ``hash`` differs from process to process.
+    # Every node has to compute the same number, and Python's ``hash`` differs from process to process.
     digest = _empty_hash().copy()
     digest.update(text)
     word: int = _WORD.unpack(digest.digest())[0]
@@ -54,14 +54,14 @@ def _number(text: bytes) -> int:
 
 @cache
 def _empty_hash() -> blake2b:
-    """To copy this takes less time than to make a hash with its size."""
+    """An empty hash object to copy, which is faster than constructing one with a digest size."""
     import hashlib  # noqa: PLC0415 - it loads OpenSSL, which an order book without texts does not need
 
     return hashlib.blake2b(digest_size=8)
 
 
 def pack_text(account: int, text: str) -> bytes:
-    """The record that tells the exchange a text of an account."""
+    """The record that registers an account's text id with the exchange."""
     return _TEXT.pack(account, len(text)) + text.encode()
 
 
@@ -75,19 +75,19 @@ def unpack_texts(records: bytes) -> list[tuple[tuple[int, int], str]] | None:
         at += head + length
         accounts.append(account)
         texts.append(records[at - length : at])
-    # Decimal numbers are their own texts, so they need no record.
+    # Decimal ids map to themselves, so a record for one is malformed.
     if at != len(records) or not all(map(_IS_TEXT, texts)) or any(map(_is_number, filter(bytes.isdigit, texts))):
         return None
     return [*zip(zip(accounts, map(_number, texts), strict=True), map(bytes.decode, texts), strict=True)]
 
 
 def read_blocks(take: Callable[[int], bytes]) -> Iterator[bytes]:
-    """The records of each block in a snapshot, which has a u32 size before it and 0 behind the last one.
+    """The records of each block of text ids in a snapshot.  A u32 size precedes each block; 0 ends the list.
 
     ``take(n)`` reads n bytes.
     """
     while size := _SIZE.unpack(take(_SIZE.size))[0]:
-        # Before anything is read: a damaged size must not ask for gigabytes.
+        # Check before reading, so that a corrupt size cannot allocate gigabytes.
         if size > _TEXTS_PER_BLOCK * (_TEXT.size + MAX_TEXT_ID):
             raise ValueError(f"snapshot: a block of client ids with {size} bytes is too large")
         yield take(size)

@@ -5,9 +5,9 @@ its field, and bytes that do not have the layout, raise ValueError.  Only the ex
 valid.
 
 Rules of this file.  Only this package uses the structs of ``layout.py`` for these records; compiled code has
-``kernel/records.pxd``, and NumPy has the types in ``book/replays.py``.  Code that looks through many records without
-unpacking them reads single fields: a record's type, which is its first byte, and the fields whose offsets
-``full_reports.py`` names.  The names that ``__all__`` leaves out are for such code.
+``kernel/records.pxd``, and NumPy has the types in ``book/replays.py``.  Code that scans many records without unpacking
+them reads single fields: a record's type, which is its first byte, and the fields whose offsets ``full_reports.py``
+defines.  The names that ``__all__`` leaves out are for such code.
 """
 
 from __future__ import annotations
@@ -90,20 +90,20 @@ __all__ = [
 
 BATCH_HEADER_BYTES: Final = BATCH_HEADER.size
 ANSWER_HEADER_BYTES: Final = ANSWER_HEADER.size
-#: Of a command, of its attributes, and of its conditions.
+#: The size of a command record.  Records of attributes and conditions have the same size.
 COMMAND_BYTES: Final = COMMAND.size
 REPORT_BYTES: Final = REPORT.size
 
 _KINDS_WITH_COMMANDS: Final = (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
 _ATTRIBUTES: Final = struct.Struct(TERMS.format.replace("x", "B"))
-#: The greatest amount in a rejection for funds; it stands for all greater ones.
+#: The largest amount that a rejection for insufficient funds can report; larger amounts are capped to it.
 MAX_SHORTFALL: Final = 2**96 - 1
-#: The amounts of commands have this many decimals, whatever their asset has.
+#: Amounts in commands have this many decimals, regardless of the asset's own decimals.
 AMOUNT_DECIMALS: Final = 18
 _WHOLE_AMOUNT: Final[int] = 10**AMOUNT_DECIMALS
 #: The bytes of ``trade_id``, ``last_px`` and ``last_qty``.
 _TRADE_FIELDS: Final = struct.Struct("<Qqq")
-#: The values of fields, by their codes in :mod:`struct`; ``n`` is half a byte.
+#: The range of each field type, by its :mod:`struct` code; ``n`` is our own code for four bits.
 _RANGES: Final = {
     "n": range(16),
     "B": range(2**8),
@@ -153,7 +153,7 @@ class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
 
     @property
     def signed_trail(self) -> int:
-        """The distance and its unit in one number: ticks or, below 0, hundredths of a percent."""
+        """The trailing distance as one number: ticks if positive, hundredths of a percent if negative."""
         if self.trail == Trail.PERCENT:
             return -self.stop_price
         return self.stop_price if self.trail else 0
@@ -226,7 +226,7 @@ def unpack_conditions(records: bytes, start: int) -> Conditions:
 
 
 class FuturesTerms(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """What a command in a contract has beyond a spot command, from level 10 on.
+    """The extra fields of a command for a futures contract, from level 10 on.
 
     ``flags`` contains :class:`~.types.FuturesFlag` bits, and ``position_side`` is a :class:`~.types.PositionSide`.
     """
@@ -243,7 +243,7 @@ class FuturesTerms(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
 
 
 def amount_fields(amount: int) -> dict[str, int]:
-    """The fields of a command for an amount in units of 10^-18: its whole part, and its fraction."""
+    """Split an amount in units of 10^-18 into a command's ``price`` (whole part) and ``quantity`` (fraction)."""
     whole, fraction = divmod(amount, _WHOLE_AMOUNT)
     return {"price": whole, "quantity": fraction}
 
@@ -286,7 +286,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
 
     @property
     def step_start(self) -> int:
-        """The price from which the price step of a SET_RULE holds."""
+        """For the rule PRICE_STEP, the lowest price to which the tick size applies."""
         return self.quantity
 
     @property
@@ -316,7 +316,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
 
     @property
     def replaced_mark(self) -> int:
-        """The only pinned mark that a SET_MARK may replace; 0 for any."""
+        """A SET_MARK is ignored if a mark price other than this one is pinned; 0 makes it unconditional."""
         return self.quantity
 
     @property
@@ -337,7 +337,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
     def pack(self) -> bytes:
         """Return the packed command, preceded by the records of its attributes, terms and conditions, if any."""
         try:
-            # The two share a byte, so an order type that is too large would become a time in force.
+            # Order type and time in force share a byte. -1 makes packing fail if the type would spill over.
             how = -1 if self.ord_type > 15 else self.ord_type | self.time_in_force << 4
             record = COMMAND.pack(
                 self.type, self.side, how, self.flags, self.instrument, self.account, self.invalid,
@@ -353,17 +353,17 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
 
 
 def pack_setting(kind: CommandType, name: int, value: int, instrument: int, account: int = 0, start: int = 0) -> bytes:
-    """The SET_RULE or SET_LIMIT record for the rule or limit ``name``; a price step holds from ``start`` on."""
+    """The SET_RULE or SET_LIMIT record for the rule or limit ``name``; a PRICE_STEP applies from ``start`` upwards."""
     return CommandRecord(kind, side=name, instrument=instrument, account=account, price=value, quantity=start).pack()
 
 
 def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
-    """The commands in whole records, each with the attributes, the terms and the conditions before it."""
+    """Unpack whole records into commands, each with the attributes, futures terms and conditions that precede it."""
     return (command for command, _ in split_commands(records))
 
 
 def split_commands(records: bytes) -> Iterator[tuple[CommandRecord, bytes]]:
-    """Each command of :func:`unpack_commands`, with its own records."""
+    """Like :func:`unpack_commands`, but pairs each command with the bytes of its records."""
     attributes = conditions = futures = None
     first = 0
     for start in range(0, len(records), COMMAND_BYTES):
@@ -386,7 +386,7 @@ def split_commands(records: bytes) -> Iterator[tuple[CommandRecord, bytes]]:
 
 
 class BatchHeader(msgspec.Struct, frozen=True, gc=False):
-    """How a batch begins; ``count`` is the number of its records."""
+    """The header of a batch; ``count`` is the number of its records."""
 
     version: int
     kind: int
@@ -400,7 +400,7 @@ def pack_batch_header(kind: int, count: int) -> bytes:
 
 
 def batch_header(batch: bytes) -> BatchHeader:
-    """The header of a batch, whatever its values are."""
+    """Unpack the header of a batch without validating its values."""
     if len(batch) < BATCH_HEADER_BYTES:
         raise ValueError(f"batch: {len(batch)} bytes are fewer than the {BATCH_HEADER_BYTES} of the header")
     return BatchHeader(*BATCH_HEADER.unpack_from(batch))
@@ -414,7 +414,8 @@ def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
     return BATCH_HEADER.pack(VERSION, kind, 0, count) + records
 
 
-#: Takes a packed header and the fields of ``layout.COMMAND``.  It is for callers to whom a record costs too much.
+#: Fast path that packs a one-command batch from a packed header and the fields of ``layout.COMMAND``, for callers that
+#: cannot afford to build a CommandRecord.
 pack_header_and_command: Final = struct.Struct(f"<{BATCH_HEADER_BYTES}s{COMMAND.format[1:]}").pack
 
 
@@ -430,7 +431,7 @@ def unpack_batch(batch: bytes) -> list[CommandRecord]:
 
 
 class Definition(msgspec.Struct, frozen=True, gc=False):
-    """What a batch of kind 2 does with an instrument; the sizes are in units of 10^-decimals."""
+    """The instrument definition in a batch of kind 2; the sizes are in units of 10^-decimals."""
 
     symbol: bytes
     price_decimals: int
@@ -448,7 +449,7 @@ def pack_definition(definition: Definition) -> bytes:
 
 
 def unpack_definition(batch: bytes) -> Definition:
-    """The argument of :func:`pack_definition`."""
+    """The inverse of :func:`pack_definition`."""
     start = BATCH_HEADER_BYTES + INSTRUMENT.size
     if len(batch) <= start:
         raise ValueError(f"batch: {len(batch)} bytes are too few for an instrument")
@@ -503,7 +504,7 @@ def shortfall(report: ReportRecord) -> tuple[int, int] | None:
 
 
 def shortfall_fields(needed: int, available: int) -> tuple[int, int, int]:
-    """``trade_id``, ``last_px`` and ``last_qty`` of a rejection with this :func:`shortfall`."""
+    """Encode a :func:`shortfall` as the ``trade_id``, ``last_px`` and ``last_qty`` of a rejection."""
     both = min(needed, MAX_SHORTFALL) | min(available, MAX_SHORTFALL) << 96
     return _TRADE_FIELDS.unpack(both.to_bytes(_TRADE_FIELDS.size, "little"))
 
@@ -568,13 +569,13 @@ def pack_listed(number: int, reason: int) -> bytes:
 
 
 def unpack_listed(answer: bytes) -> tuple[int, int]:
-    """The arguments of :func:`pack_listed`, from a whole answer."""
+    """(instrument number, reason) from a whole answer; the inverse of :func:`pack_listed`."""
     number, reason = INSTRUMENT_ANSWER.unpack_from(answer, ANSWER_HEADER_BYTES)
     return number, reason
 
 
 # --- one field of many records -------------------------------------------------------------
-# Python takes no step for a record.  Words are read in the machine's order: x86 and ARM are little-endian.
+# These use strided views instead of a Python loop.  The views are in native byte order: x86 and ARM are little-endian.
 
 #: Offsets in a command.
 _INSTRUMENT, _ACCOUNT, _INVALID, _CL_ORD_ID = 4, 8, 12, 16
@@ -584,7 +585,7 @@ _WORD: Final = struct.Struct("<I")
 
 
 def command_types(records: bytes) -> bytes:
-    """The type of each record, also of those with attributes."""
+    """The type byte of each record, including TERMS records."""
     return records[::COMMAND_BYTES]
 
 
@@ -609,19 +610,22 @@ def record_client_ids(records: bytes) -> list[int]:
 
 
 def has_futures_terms(records: bytes) -> bool:
-    """Whether any record may be futures terms: a command with an invalid side can look the same."""
+    """Whether any record may hold futures terms.  A command with an invalid side can give a false positive."""
     return FUTURES_MARK in records[1::COMMAND_BYTES]
 
 
 def command_accounts(records: bytes) -> set[int]:
-    """The accounts that commands name."""
+    """The accounts of all commands in the records."""
     return set(compress(record_accounts(records), are_commands(records)))
 
 
 def mark_not_granted(records: bytearray, start: int, count: int, accounts: Container[int] | None = None) -> None:
-    """Have the commands in ``count`` records from the byte ``start`` on rejected: all, or those of ``accounts``."""
+    """Mark the commands in ``count`` records from the byte ``start`` for rejection with ACCOUNT_NOT_GRANTED.
+
+    With ``accounts``, only the commands of those accounts are marked.
+    """
     for at in range(start, start + count * COMMAND_BYTES, COMMAND_BYTES):
-        # Attributes have other fields there.
+        # A TERMS record has other fields at these offsets.
         if records[at] != CommandType.TERMS and (
             accounts is None or _WORD.unpack_from(records, at + _ACCOUNT)[0] in accounts
         ):

@@ -1,4 +1,4 @@
-"""Exact decimal strings to ticks and lots, and back.
+"""Exact conversion between decimal strings and ticks or lots.
 
 A number has ASCII digits, optionally followed by a point and more digits, optionally preceded by ``-``.  Exponents,
 ``+`` and spaces are malformed.  Trailing zeros add no precision.  The first broken rule is reported, in this order:
@@ -15,7 +15,7 @@ from matchengine.exchange.types import MAX_INT64, Reason, Unit
 
 #: The longest string that is parsed; any 64-bit number with 18 decimals is shorter.
 MAX_TEXT: Final = 64
-#: Prices and quantities come again and again.  This many texts take about 2 MB.
+#: Cache size: the same prices and quantities recur constantly.  This many entries take about 2 MB.
 _REMEMBERED: Final = 8192
 _AVERAGE_DECIMALS: Final = 10
 
@@ -49,13 +49,13 @@ def parse_quantity(instrument: Instrument, text: str) -> tuple[int, Reason]:
 
 
 def parse_amount(instrument: Instrument, text: str) -> tuple[int, Reason]:
-    """A price times a quantity: (ticks times lots, Reason.NONE), or (0, the first broken rule)."""
+    """Parse a notional: (ticks times lots, Reason.NONE), or (0, the first broken rule)."""
     decimals = instrument.price_decimals + instrument.quantity_decimals
     return _parse(text, decimals, instrument.tick_size * instrument.lot_size, _QUANTITY)
 
 
 def parse_budget(instrument: Instrument, text: str) -> tuple[int, Reason]:
-    """As :func:`parse_amount`, for the most that may be spent, which is rounded down."""
+    """Like :func:`parse_amount`, for a spending limit: excess precision is rounded down instead of rejected."""
     units, reason = parse_units(text, MAX_TEXT, 10 ** (2 * MAX_TEXT))
     decimals = instrument.price_decimals + instrument.quantity_decimals
     budget = units // (10 ** (MAX_TEXT - decimals) * instrument.tick_size * instrument.lot_size)
@@ -65,7 +65,7 @@ def parse_budget(instrument: Instrument, text: str) -> tuple[int, Reason]:
 
 
 def parse_units(text: str, decimals: int, most: int) -> tuple[int, Reason]:
-    """Up to ``most`` units of 10^-decimals, with the reasons of a quantity."""
+    """Parse a number of at most ``most`` units of 10^-decimals; errors use the QUANTITY reasons."""
     return _parse(text, decimals, 1, _QUANTITY, most)
 
 
@@ -80,18 +80,18 @@ def format_quantity(instrument: Instrument, lots: int) -> str:
 
 
 def format_amount(instrument: Instrument, amount: int) -> str:
-    """A price times a quantity, given in ticks times lots, with the decimals of both."""
+    """Format a notional in ticks times lots, with the price's decimals plus the quantity's."""
     units = amount * instrument.tick_size * instrument.lot_size
     return format_units(units, instrument.price_decimals + instrument.quantity_decimals)
 
 
 def mark_decimals(instrument: Instrument) -> int:
-    """The decimals of a contract's mark price, which need not be on a tick: Binance's 8, or more if a price has."""
+    """The decimals of a contract's mark price, which need not be on a tick: 8 as at Binance, or the price's if more."""
     return max(instrument.price_decimals, MIN_MARK_DECIMALS)
 
 
 def marks_per_tick(instrument: Instrument) -> int:
-    """A tick, counted in the last decimal of a mark price."""
+    """The tick size, in units of a mark price's last decimal."""
     scale: int = 10 ** (mark_decimals(instrument) - instrument.price_decimals)
     return instrument.tick_size * scale
 
@@ -102,19 +102,22 @@ def format_mark(instrument: Instrument, mark: int) -> str:
 
 
 def format_entry_price(instrument: Instrument, cost: int, cost_decimals: int, lots: int) -> str:
-    """The price at which lots cost this many 10^-``cost_decimals``, cut at the decimals of a mark; 0 for no lots."""
+    """The average entry price, truncated to a mark price's decimals; 0 for no lots.
+
+    ``cost`` is the total cost of the lots, in units of 10^-``cost_decimals``.
+    """
     dividend = cost * 10 ** (mark_decimals(instrument) + instrument.quantity_decimals)
     divisor = lots * instrument.lot_size * 10**cost_decimals
     return format_mark(instrument, max(dividend // divisor, 0) if lots else 0)
 
 
-#: For the numbers whose unit a table declares, such as rules and limits.
+#: Parsers and formatters by unit, for values whose unit comes from a table, such as rules and limits.
 PARSERS: Final = {Unit.TICKS: parse_price, Unit.LOTS: parse_quantity, Unit.AMOUNT: parse_amount}
 FORMATTERS: Final = {Unit.TICKS: format_price, Unit.LOTS: format_quantity, Unit.AMOUNT: format_amount}
 
 
 def format_fee(instrument: Instrument, millionths: int) -> str:
-    """An amount in millionths of a tick times a lot, with as many more decimals than an amount as it needs."""
+    """Format a fee in millionths of a tick times a lot, with a notional's decimals, or more if it needs them."""
     decimals = instrument.price_decimals + instrument.quantity_decimals
     return format_millionths(millionths * instrument.tick_size * instrument.lot_size, decimals)
 
@@ -131,10 +134,10 @@ def format_millionths(millionths: int, decimals: int) -> str:
 
 
 def format_average(instrument: Instrument, amount: int, lots: int) -> str:
-    """The average price of trades with an amount in ticks times lots, with two decimals more; "" for no lots."""
+    """The average price of trades, with two extra decimals; ``amount`` is in ticks times lots. "" for no lots."""
     if not lots:
         return ""
-    # Half of the last digit is rounded up.
+    # Round half up.
     units = (200 * amount * instrument.tick_size + lots) // (2 * lots)
     return format_units(units, instrument.price_decimals + 2)
 
@@ -142,7 +145,8 @@ def format_average(instrument: Instrument, amount: int, lots: int) -> str:
 def format_avg_px(instrument: Instrument, notional: int, lots: int) -> str:
     """The average price of an order's fills, with at least the decimals of a price.
 
-    It seldom ends by itself, and is rounded half to even at ten decimals, or at two more than a price has.
+    The quotient rarely terminates, so it is rounded half to even: at ten decimals, or at the price's decimals plus two
+    if that is more.
     """
     decimals = instrument.price_decimals
     units, rest = divmod(notional * instrument.tick_size, lots)
@@ -162,14 +166,14 @@ def format_offset(instrument: Instrument, ticks: int) -> str:
 
 
 def format_trail(instrument: Instrument, distance: int) -> str:
-    """The text of a distance in ticks, or below 0 in hundredths of a percent; "" for 0."""
+    """Format a trailing distance: ticks if positive, hundredths of a percent if negative; "" for 0."""
     if distance < 0:
         return f"{format_units(-distance, 2)}%"
     return format_price(instrument, distance) if distance else ""
 
 
 def format_rare_units(units: int, decimals: int) -> str:
-    """``units`` of 10^-decimals: 12345 at 2 decimals is ``"123.45"``."""
+    """Format ``units`` of 10^-decimals without caching: 12345 at 2 decimals is ``"123.45"``."""
     # Below, ``digits[:-0]`` would be empty.
     if not decimals:
         return str(units)
@@ -178,18 +182,18 @@ def format_rare_units(units: int, decimals: int) -> str:
     return f"{digits[:-decimals]}.{digits[-decimals:]}"
 
 
-#: The same for numbers that come again.  Those that do not, such as balances, would only push them out of the cache.
+#: The cached variant, for values that recur.  One-off values, such as balances, would only evict useful entries.
 format_units: Final = lru_cache(maxsize=_REMEMBERED)(format_rare_units)
 
 
 def _parse(
     text: str, decimals: int, step: int, reasons: tuple[Reason, ...], most: int = MAX_INT64
 ) -> tuple[int, Reason]:
-    # Only texts of bounded length are remembered.
+    # Check the length before the cache, so that long texts cannot bloat it.
     return _parse_short(text, decimals, step, reasons, most) if len(text) <= MAX_TEXT else (0, reasons[0])
 
 
-# Orders of one time have few prices and quantities.
+# Orders that arrive close together use few distinct prices and quantities.
 @lru_cache(maxsize=_REMEMBERED)
 def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...], most: int) -> tuple[int, Reason]:
     malformed, too_precise, zero, negative, off_step, overflow = reasons
@@ -197,7 +201,7 @@ def _parse_short(text: str, decimals: int, step: int, reasons: tuple[Reason, ...
     if number is None:
         return 0, malformed
     whole, fraction = number
-    # The zeros at its end are gone, so 1.50 is a valid price with one decimal.
+    # Trailing zeros have been stripped, so 1.50 is a valid price with one decimal.
     if len(fraction) > decimals:
         return 0, too_precise
     units = int(whole + fraction.ljust(decimals, "0"))

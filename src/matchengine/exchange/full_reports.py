@@ -1,7 +1,7 @@
-"""Full reports: records that have all that is known of an order, so that a reader needs no earlier one.
+"""Full reports: self-contained execution reports, which carry an order's whole state so that no history is needed.
 
-docs/specifications/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply
-follow in the order of their bits.  The books make them.
+docs/specifications/layout.md describes the bytes.  A record begins with an ordinary report and :data:`HEAD`.  Optional
+parts follow in the order of their bits in ``parts``.  The books write the full reports about orders.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from matchengine.exchange.codec import Attributes, ReportRecord, unpack_attribut
 from matchengine.exchange.layout import REPORT, TERMS
 from matchengine.exchange.types import WHOLE_RATE, ExecType, OrderFlag, OrdStatus
 
-#: Behind the report: sequence, index, exchange time, order quantity, entry time,
-#: size, parts, order type, time in force, flags, liquidity; the last byte is 1 if the record has a futures part
+#: Follows the ordinary report: sequence, index, exchange time, order quantity, entry time, size, parts, order type,
+#: time in force, flags, liquidity.  The last byte is 1 if the record has a futures part.
 HEAD: Final = struct.Struct("<QQqqqHBBBBBx")
-#: Offsets of the fields by which a reader finds its way.
+#: Byte offsets of the fields that readers use to scan records without unpacking them.
 SEQUENCE_AT: Final = 88
 INDEX_AT: Final = 96
 SIZE_AT: Final = 128
-#: What reports are searched by: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
+#: The search keys: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
 SEARCH_FIELDS: Final = struct.Struct("<B7xIIqQ8xq40xqqq")
 MIN_FULL_BYTES: Final = REPORT.size + HEAD.size
-#: As the books write it: with all their parts, and two texts of the greatest length.
+#: The largest record that the books write: all of their parts, and two text ids of maximum length.
 MAX_FULL_BYTES: Final = 448
 
 #: The bits of ``parts``.
@@ -39,7 +39,7 @@ HAS_FEE_ROUNDING: Final = 16
 HAS_BALANCE: Final = 32
 HAS_SETTLEMENT: Final = 64
 HAS_MOVEMENT: Final = 128
-#: Of a notional and of a fee, and of a position, which grows with every change to a smaller lot size.
+#: The sizes of a notional or fee, and of a position.  A position is wider because each smaller lot size scales it up.
 AMOUNT_BYTES: Final = 16
 POSITION_BYTES: Final = 24
 #: asset, free, locked
@@ -48,20 +48,21 @@ BALANCE: Final = struct.Struct("<I4x16s16s")
 SETTLEMENT: Final = struct.Struct("<16s16s16sII16s16s")
 #: amount, kind, length of the source's name, other account, number, the source's name
 MOVEMENT: Final = struct.Struct("<16sBB2xIQ16s")
-#: It comes last, in spite of its bit, so that readers from before machine level 8 find all other parts.
+#: This part is written after the money parts despite its lower bit, so that readers older than level 8 still find
+#: those.
 FEE_ROUNDING: Final = struct.Struct("<I4x")
-#: The fields of :class:`FuturesPart`.  It ends its record, which has none of the parts about balances.
+#: The fields of :class:`FuturesPart`.  This part is always last, and its record has none of the parts about balances.
 FUTURES: Final = struct.Struct("<HBxHHQq" + 10 * "16s")
-#: This many of them are not amounts.
+#: The number of leading fields in FUTURES that are plain integers rather than 16-byte amounts.
 _FUTURES_NUMBERS: Final = 6
 
-#: The bits of ``flags``, beside POST_ONLY: the order waits for its stop price, and its SelfTrade.
+#: The bits of ``flags`` besides POST_ONLY: the order is an untriggered stop, and the order's SelfTrade value.
 WAITS: Final = 1
 SELF_TRADE_BITS: Final = 7 * OrderFlag.SELF_TRADE
 #: The flags of a command that full reports repeat.
 CHOICES: Final = SELF_TRADE_BITS | OrderFlag.POST_ONLY
 
-#: ExecType (FIX 150) of a full report that tells the state of an open order.  No feed has such a one.
+#: ExecType (FIX 150) of a full report that answers an order status query.  Feeds never carry this type.
 ORDER_STATUS: Final = ord("I")
 
 _FIXED: Final = struct.Struct(REPORT.format + HEAD.format[1:])
@@ -70,10 +71,10 @@ _REPORT_FIELDS: Final = len(ReportRecord.__struct_fields__)
 _SIZE: Final = _REPORT_FIELDS + 5
 _PARTS_AT: Final = SIZE_AT + 2
 _HAS_FUTURES_AT: Final = MIN_FULL_BYTES - 1
-#: The fields of ``_FIXED`` that a FullReport has, which are all but those two.
+#: Unpacks ``_FIXED`` without ``size`` and ``parts``, which are not fields of a FullReport.
 _unpack_fields: Final = struct.Struct(_FIXED.format.replace("HB", "3x")).unpack_from
 _number: Final = int.from_bytes
-#: The size of the last three parts, by their bits.
+#: The combined size of the balance, settlement and movement parts, indexed by their three bits.
 _MONEY_BYTES: Final = [
     sum(part.size for bit, part in enumerate((BALANCE, SETTLEMENT, MOVEMENT)) if bits >> bit & 1) for bits in range(8)
 ]
@@ -113,7 +114,7 @@ REJECTIONS: Final = frozenset({ReportType.REJECTED, ReportType.CANCEL_REJECTED})
 
 
 class Liquidity(IntEnum):
-    """LastLiquidityInd (FIX 851): the part that an order had in a trade."""
+    """LastLiquidityInd (FIX 851): whether a fill added liquidity, removed it, or came from an auction."""
 
     NONE = 0
     MAKER = 1
@@ -122,21 +123,21 @@ class Liquidity(IntEnum):
 
 
 class BalancePart(msgspec.Struct, frozen=True, gc=False):
-    """What the account has of an asset behind a report; for an order, of the asset that it pays with."""
+    """The account's balance of an asset after the report.  For an order, this is the asset that it pays with."""
 
     asset: int
     free: int
     locked: int
 
     def pack(self) -> bytes:
-        """Its bytes."""
+        """Return the packed part."""
         return BALANCE.pack(self.asset, *_unsigned(self.free, self.locked))
 
 
 class SettlementPart(msgspec.Struct, frozen=True, gc=False):
-    """What a fill has paid and received, both without the fee, which is below 0 for a rebate.
+    """The amounts that a fill paid and received, both before the fee.  A negative fee is a rebate.
 
-    ``free`` and ``locked`` are the balance of the received asset behind the fill.
+    ``free`` and ``locked`` are the balance of the received asset after the fill.
     """
 
     paid: int
@@ -148,7 +149,7 @@ class SettlementPart(msgspec.Struct, frozen=True, gc=False):
     locked: int
 
     def pack(self) -> bytes:
-        """Its bytes."""
+        """Return the packed part."""
         paid, received, free, locked = _unsigned(self.paid, self.received, self.free, self.locked)
         return SETTLEMENT.pack(paid, received, pack_amount(self.fee), self.fee_asset, self.received_asset, free, locked)
 
@@ -156,8 +157,8 @@ class SettlementPart(msgspec.Struct, frozen=True, gc=False):
 class MovementPart(msgspec.Struct, frozen=True, gc=False):
     """A change of the report's balance; ``kind`` is a :class:`~matchengine.exchange.types.MovementKind`.
 
-    ``amount`` is what the account has got, and below 0 what it has given.  For a withdrawal that is reserved or voided,
-    it is the change of what is free.  ``source`` and ``number`` name the command, if that was one of funding.
+    ``amount`` is positive for a credit and negative for a debit.  For a withdrawal that is reserved or voided, it is
+    the change of the free balance.  ``source`` and ``number`` identify the funding request, if there was one.
     """
 
     amount: int
@@ -167,13 +168,13 @@ class MovementPart(msgspec.Struct, frozen=True, gc=False):
     source: str = ""
 
     def pack(self) -> bytes:
-        """Its bytes."""
+        """Return the packed part."""
         source = self.source.encode()
         return MOVEMENT.pack(pack_amount(self.amount), self.kind, len(source), self.other_account, self.number, source)
 
 
 class FuturesPart(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """What a report about futures has moved, and the account's state after it; ``flags`` are FuturesFlag bits.
+    """The amounts that a futures report moves, and the account's state afterwards; ``flags`` has FuturesFlag bits.
 
     ``amount`` is the realised profit of a fill, or the amount of an event.  ``position`` is in lots, and ``mark`` as in
     :func:`~.decimals.mark_decimals`.  The other sums are in the smallest unit of ``asset``.  A report without an
@@ -198,7 +199,7 @@ class FuturesPart(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True
     realized_profit: int = 0
 
     def pack(self) -> bytes:
-        """Its bytes."""
+        """Return the packed part."""
         fields = msgspec.structs.astuple(self)
         amounts = [each.to_bytes(AMOUNT_BYTES, "little", signed=True) for each in fields[_FUTURES_NUMBERS:]]
         return FUTURES.pack(*fields[:_FUTURES_NUMBERS], *amounts)
@@ -227,17 +228,18 @@ def pack_amount(amount: int) -> bytes:
 
 
 def unpack_amount(packed: bytes) -> int:
-    """The argument of :func:`pack_amount`."""
+    """The inverse of :func:`pack_amount`."""
     return _number(packed, "little", signed=True)
 
 
 class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
-    """A report with its place in the log and the state of its order.
+    """An execution report together with its position in the log and the state of its order.
 
-    A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` if that is not
-    known.  ``cum_notional`` and ``fee`` are in ticks times lots.  The first is None without a fill, or if an earlier
-    fill is not known; ``fee`` and ``position`` are None unless this is a booked fill.  The text of a number is empty.
-    ``fee`` is rounded up, by ``fee_rounding`` millionths.
+    A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` is 0 if it is
+    unknown.  ``cum_notional`` and ``fee`` are in ticks times lots.  ``cum_notional`` is None if the order has no fill,
+    or if an earlier fill is unknown.  ``fee`` and ``position`` are None unless this is a fill booked to a position.
+    ``fee`` has been rounded up by ``fee_rounding`` millionths.  ``text_id`` and ``orig_text_id`` are empty for numeric
+    client ids.
 
     In an instrument with assets, reports of orders have a ``balance``, and fills a ``settlement`` with the fee.
     In a contract, they have ``futures`` instead.
@@ -276,11 +278,11 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
 
     @property
     def is_post_only(self) -> bool:
-        """Whether the order was not to trade at once."""
+        """Whether the order is post-only."""
         return bool(self.flags & OrderFlag.POST_ONLY)
 
     def pack(self) -> bytes:
-        """Its record."""
+        """Return the packed full report."""
         parts, rest = 0, b""
         if self.cum_notional is not None:
             parts |= HAS_NOTIONAL
@@ -309,7 +311,7 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
 
 
 def unpack_full_reports(records: bytes | memoryview) -> Iterator[FullReport]:
-    """The full reports in whole records; ValueError at the first one that does not have the layout."""
+    """Unpack concatenated full reports; raises ValueError at the first malformed record."""
     at = 0
     while at < len(records):
         report, at = _unpack(records, at)
@@ -322,7 +324,7 @@ def unpack_full_report(records: bytes | memoryview, start: int = 0) -> FullRepor
 
 
 def split_full_reports(records: bytes) -> Iterator[bytes]:
-    """Each of whole records, which it does not unpack."""
+    """Split concatenated full reports into single records, without unpacking them."""
     at = 0
     while at < len(records):
         end = _end(records, at)
@@ -331,7 +333,7 @@ def split_full_reports(records: bytes) -> Iterator[bytes]:
 
 
 def count_full_reports(records: bytes | memoryview) -> int:
-    """The number of whole records, which it does not unpack."""
+    """Count concatenated full reports, without unpacking them."""
     at = count = 0
     while at < len(records):
         at = _end(records, at)
@@ -340,7 +342,7 @@ def count_full_reports(records: bytes | memoryview) -> int:
 
 
 def moved_assets(record: bytes) -> tuple[int, ...]:
-    """The assets that a settlement or a movement in one whole record has moved; it unpacks nothing else."""
+    """The assets that one record's settlement or movement affects, read without unpacking the rest."""
     parts = record[_PARTS_AT]
     end = len(record) - FEE_ROUNDING.size * bool(parts & HAS_FEE_ROUNDING)
     settlement = end - MOVEMENT.size * bool(parts & HAS_MOVEMENT) - SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
@@ -360,7 +362,7 @@ def _end(records: bytes | memoryview, start: int) -> int:
 
 
 def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
-    """A full report, and where it ends.  What follows the known parts is left to newer readers."""
+    """Unpack one full report; returns it and its end offset.  Unknown trailing parts are skipped."""
     end = _end(records, start)
     parts, rest = records[start + _PARTS_AT], start + MIN_FULL_BYTES
     notional = fee = position = attributes = None
@@ -403,7 +405,7 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
 
 
 def _unpack_money(records: bytes | memoryview, at: int, parts: int) -> tuple[Any, ...]:
-    """The parts ``balance``, ``settlement`` and ``movement``, or None for each."""
+    """Unpack the parts ``balance``, ``settlement`` and ``movement``; an absent part is None."""
     balance = settlement = movement = None
     if parts & HAS_BALANCE:
         asset, free, locked = BALANCE.unpack_from(records, at)

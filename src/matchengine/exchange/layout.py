@@ -7,7 +7,7 @@ All numbers are little-endian.  A batch is one log entry's payload::
     kind 2  : body = one instrument definition (count = 1)
     kind 3  : body = count SET_RULE and SET_LIMIT records, from level 2 on; the answer is of kind 1
     kind 4  : body = count command records (orders), then the client order ids that are texts, as
-              :mod:`matchengine.exchange.client_ids` has them; from level 2 on; the answer is of kind 1
+              :mod:`matchengine.exchange.client_ids` defines; from level 2 on; the answer is of kind 1
     kind 5  : body = u8 1 to grant accounts to a trader, 0 to revoke them | u8 length | the trader's name
               | count ranges of u32 first and u32 last account; from level 2 on; the answer is of kind 1
     kind 6  : body = count changes of gateways' sessions, from level 4 on; the answer is of kind 6
@@ -16,17 +16,17 @@ All numbers are little-endian.  A batch is one log entry's payload::
     kind 8  : body = count times (u16 records | u8 length | name), the traders for whom a gateway sends the next command
               records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
     kinds 9 to 12: an asset, the assets of an instrument, count requests of funding, and a bust, as
-              :mod:`matchengine.exchange.money_codec` has them; from level 7 on; the answer is of the same kind
-    kind 13 : a change of a calendar, as :mod:`matchengine.exchange.calendars` has it; from level 7 on; the answer is
+              :mod:`matchengine.exchange.money_codec` defines; from level 7 on; the answer is of the same kind
+    kind 13 : a change of a calendar, as in :mod:`matchengine.exchange.calendars`; from level 7 on; the answer is
               of kind 1
-    kind 14 : no body (count = 0): the exchange's time becomes the entry's stamp, also if that is earlier; from level 7
+    kind 14 : no body (count = 0): a clock repair, which sets exchange time back to the entry's timestamp; from level 7
               on; the answer is of kind 1
-    kind 15 : an account is frozen or unfrozen, as :mod:`matchengine.exchange.money_codec` has it; from level 8 on; the
+    kind 15 : an account is frozen or unfrozen, as in :mod:`matchengine.exchange.money_codec`; from level 8 on; the
               answer is of the same kind
-    kind 16 : a contract, as :mod:`matchengine.exchange.futures.contracts` has it; from level 10 on; the answer is of
+    kind 16 : a contract, as in :mod:`matchengine.exchange.futures.contracts`; from level 10 on; the answer is of
               the same kind, and has the record of a kind-2 answer
     kind 17 : as kind 11, but all of the requests are executed or none; from level 12 on
-    kind 18 : a new instrument with its assets, as :mod:`matchengine.exchange.spot_listing` has it; from level 12 on;
+    kind 18 : a new instrument with its assets, as in :mod:`matchengine.exchange.spot_listing`; from level 12 on;
               the answer is of the same kind, and has the record of a kind-2 answer
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
@@ -36,8 +36,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
     answer  = u8 version | u8 kind | u16 reserved (0) | u32 count | i64 exchange time (ns) | body
 
 The body of a kind-1 answer is ``count`` reports, in the order of execution; ``command`` is the command's position
-within the batch, from 0.  The body of a kind-2 answer is one :data:`INSTRUMENT_ANSWER`, and that of a kind-6 answer
-the session of each change as it is then.  A batch with a wrong header or length is answered as kind 1 with one report:
+within the batch, from 0.  The body of a kind-2 answer is one :data:`INSTRUMENT_ANSWER`.  The body of a kind-6 answer
+has the resulting session for each change.  A batch with a wrong header or length is answered as kind 1 with one report:
 REJECTED, MALFORMED_BATCH.
 
 A leader must not propose a version above :data:`VERSION`; a replica that finds one stops (:class:`NewerLayoutError`).
@@ -93,11 +93,11 @@ REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 #: type (TERMS), trail, peg, (flags), peg offset,
 #: stop price, display quantity, minimum quantity, expire time (ns), partner
 #:
-#: A record in the place of a command, from level 1 on: what the next command, a NEW, has beyond its own fields.
-#: It does not count in the positions of commands.  From level 2 on, ``partner`` is the ``cl_ord_id`` of an open order,
-#: and one of the two cancels the other.  Before a CANCEL_ALL, the expire time is how long it waits.
-#: ``trail`` is 0, or what the stop price is then (:class:`~matchengine.exchange.types.Trail`).  ``peg`` is 0, or from
-#: which price the order gets its own (:class:`~matchengine.exchange.types.Peg`), with an offset in ticks.
+#: From level 1 on, this record can precede a NEW and carries the order's optional attributes.  It takes a command's
+#: slot, but does not count in the positions of commands.  From level 2 on, ``partner`` is the ``cl_ord_id`` of the
+#: other OCO leg.  Before a CANCEL_ALL, the expire time is the delay of the cancel.  ``trail`` is 0, or the unit of a
+#: trailing distance that replaces the stop price (:class:`~matchengine.exchange.types.Trail`).  ``peg`` is 0, or the
+#: order's reference price (:class:`~matchengine.exchange.types.Peg`); the peg offset is in ticks.
 TERMS: Final = Struct("<BBBxiqqqqQ")
 #: The byte that :data:`TERMS` skips has :class:`~matchengine.exchange.types.AttributeFlag` from level 7 on.
 TERMS_FLAGS_AT: Final = 3
@@ -106,27 +106,28 @@ TERMS_FLAGS_AT: Final = 3
 #: order_id, the cl_ord_id of the order that a NEW cancels first, the price of the other OCO leg,
 #: and from level 9 on the maximums of open orders, of stop orders and of OCO pairs
 #:
-#: From level 8 on, a second kind of record before a command, behind its attributes: what must hold for its execution.
-#: Lower levels take it for attributes with an unknown ``trail``, and reject the command.
+#: From level 8 on, this record can precede a command, after its attributes, and carries preconditions for executing it.
+#: Lower levels read it as attributes with an unknown ``trail``, and reject the command.
 CONDITION_RECORD: Final = Struct("<BBxxIQQqIII4x")
 CONDITIONS_MARK: Final = ord("C")
 
 #: type (TERMS), FUTURES_MARK, flags (:class:`~matchengine.exchange.types.FuturesFlag`), position side
 #:
-#: From level 10 on, a third kind of record before a command, after its attributes and before its conditions.  Only the
-#: clearing house reads it.  The books take it for attributes with an unknown ``trail``, and reject the command.
+#: From level 10 on, this record can precede a command, between its attributes and its conditions.  Only the clearing
+#: house understands it.  The books read it as attributes with an unknown ``trail``, and reject the command.
 FUTURES_RECORD: Final = Struct("<BBHB43x")
 FUTURES_MARK: Final = ord("F")
 
 #: action, side, reserved, instrument, order_id, price, quantity, trade_id
 #:
-#: One change of a book.  ``quantity`` is what the order has open (ADDED: at the end of its price's queue; DELETED), or
-#: what goes from it (REDUCED, TRADED; it is gone when nothing is left).  ``side`` is that of the order in the book.
+#: One change of a book.  For ADDED and DELETED, ``quantity`` is the order's displayed quantity; an added order joins
+#: the back of its price's queue.  For REDUCED and TRADED, it is the quantity removed, and the order leaves the book
+#: when none is left.  ``side`` is the side of the resting order.
 BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 
 #: trade_id, price, quantity, index, exchange time (ns), the taker's side (0 in an auction)
 #:
-#: A trade as everyone may see it, in the feed of trades.  It names no order and no account.
+#: A public trade, as the trade feed publishes it.  It identifies no order and no account.
 TRADE: Final = Struct("<QqqQqB7x")
 
 #: Largest batch that fits a log entry beside its session envelope.
@@ -142,7 +143,7 @@ MAX_DECIMALS: Final = 18
 #: Instruments are numbered from 1 up to this at the newest level.
 MAX_INSTRUMENTS: Final = 1_048_576
 
-#: From level 1 on, orders of further accounts are rejected.
+#: From level 1 on, an order from a new account is rejected once this many accounts exist.
 MAX_ACCOUNTS: Final = 1_048_576
 
 #: Body of a kind-2 answer: instrument number (from 1; 0 = rejected), reason.
@@ -153,7 +154,7 @@ class NewerLayoutError(Exception):
     """A batch has a layout version above :data:`VERSION`; executing it by older rules would make replicas differ."""
 
 
-#: The header and the count of each batch of few orders, by its size.
+#: The expected header and command count of a batch of 1 to 16 orders, by the batch's size in bytes.
 _FEW_ORDERS: Final = {
     BATCH_HEADER.size + count * COMMAND.size: (BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count), count)
     for count in range(1, 17)

@@ -1,6 +1,7 @@
-"""The machine level from which each feature of the exchange is in force; docs/reference/levels.md describes them.
+"""The feature level at which each feature of the exchange takes effect; docs/reference/levels.md describes them.
 
-A number never changes: below it, answers, state and snapshots stay as they were.
+Replicas that run different versions must still compute the same results, so a change of behaviour applies only from its
+level on.  A feature's level never changes: below it, answers, state and snapshots stay as they were.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ SEQUENCES: Final = 1
 RULES_AND_LIMITS: Final = 2
 #: Trailing stops, pegs and OCO legs.
 LINKED_ORDERS: Final = 2
-#: An iceberg has at most ``MAX_PARTS`` parts.
+#: An iceberg has at most ``MAX_PARTS`` slices.
 BOUNDED_ICEBERGS: Final = 2
-#: No command adds an account beyond ``MAX_ACCOUNTS``, and those that a mass cancel has added cannot trade.
+#: No command adds an account beyond ``MAX_ACCOUNTS``; accounts that a mass cancel added beyond it cannot trade.
 BOUNDED_ACCOUNTS: Final = 2
 CANCEL_TIMERS: Final = 2
 TEXT_IDS: Final = 2
@@ -32,9 +33,9 @@ GRANTS: Final = 2
 #: Snapshots have the statistics of the day.
 STORED_STATISTICS: Final = 2
 
-#: Floating pegs, and orders for the close during the whole day.
+#: Floating pegs, and at-the-close orders that can be entered at any time of the day.
 HIDDEN_ORDERS: Final = 3
-#: Tick tables; the price of an auction is on a step.
+#: Tick tables; an auction's price is on a valid tick.
 TICK_TABLES: Final = 3
 TOP_ORDERS: Final = 3
 ANONYMOUS_INSTRUMENTS: Final = 3
@@ -47,7 +48,7 @@ OPEN_EXPOSURE: Final = 3
 UNLIMITED_REVOCATIONS: Final = 3
 
 GATEWAY_SESSIONS: Final = 4
-#: A band cancels what would not take part in its volatility auction, or everything if the instrument wants that.
+#: An order that hits a band is cancelled if it could not join the volatility auction, or if CANCEL_BEYOND_BAND is set.
 CANCELLING_BANDS: Final = 4
 #: FOK and minimum quantity do not count the reserve of an iceberg that would queue behind an order of the same owner.
 SURE_FILLS: Final = 4
@@ -55,33 +56,33 @@ SURE_FILLS: Final = 4
 STRICT_POST_ONLY: Final = 4
 #: An order that is cancelled for its minimum quantity ends its other OCO leg.
 UNFILLED_LEGS: Final = 4
-#: A stop that is reached while orders are collected stays reached.
+#: A stop whose price is reached during a call phase triggers later, even if the price has moved back.
 STOPS_KEPT_IN_AUCTIONS: Final = 4
-#: Orders for the opening and for the close end with their own auction, and the latter at midnight.
+#: At-the-opening and at-the-close orders end with their own auction; at-the-close orders also end at midnight.
 SEPARATE_AUCTIONS: Final = 4
-#: An amendment of a waiting stop is rejected for flags that would have no effect.
+#: An amendment of an untriggered stop is rejected if it has flags that would have no effect.
 STRICT_STOP_AMENDMENTS: Final = 4
 
-#: A band holds in both directions, and for floating pegs.
+#: A price band applies in both directions, and to floating pegs.
 TWO_SIDED_BANDS: Final = 5
-#: A stop stays reached whatever trades next.
+#: A stop whose price was reached triggers regardless of later trades.
 STOPS_KEPT_ALWAYS: Final = 5
 #: An amendment sets the self-trade prevention of a hidden order.
 AMENDED_PREVENTION: Final = 5
-#: Orders for the opening from below ``SEPARATE_AUCTIONS`` are marked as such when the level rises.
+#: At-the-opening orders entered below ``SEPARATE_AUCTIONS`` are marked as such when the level rises.
 MARKED_OPENING_ORDERS: Final = 5
 
 STATIC_BANDS: Final = 6
-#: The maximum notional also holds for orders without a price, and for sell orders at the best bid.
+#: The maximum notional also applies to orders without a price, and values a sell at the best bid if that is higher.
 MARKET_NOTIONAL: Final = 6
 
-#: A REPLACE may reduce wherever a REDUCE may, and name the self-trade prevention of a waiting stop.
+#: A REPLACE may reduce an order wherever a REDUCE may, and may set the self-trade prevention of an untriggered stop.
 LENIENT_CHANGES: Final = 7
-#: An order for the close is reported as triggered when it joins the book.
+#: An at-the-close order is reported as triggered when it joins the book.
 REPORTED_ADMISSIONS: Final = 7
-#: Snapshots have what full reports say about open orders, so all nodes write equal ones.
+#: Snapshots store the order details that full reports need, so all nodes write identical full reports.
 RECORDED_ORDERS: Final = 7
-#: Grants also hold for the traders of gateways, and for the reports in answers.
+#: Grants also apply to the traders behind a gateway, and filter the reports in answers.
 EVERY_ROUTE_LEVEL: Final = 7
 #: A session of a gateway can have ``began`` and ``cluster``.
 SCHEDULED_SESSIONS: Final = 7
@@ -93,9 +94,9 @@ TRADING_DAYS: Final = 7
 ROUNDED_UP_TRAILS: Final = 7
 #: Trailing stops also follow the first trade of an order that trades at several prices.
 TRAILS_IN_SWEEPS: Final = 7
-#: An order that rests beyond a cancelling band is cancelled when another one comes to it.
+#: An order that rests beyond a cancelling band is cancelled when an aggressor reaches it.
 CANCELLED_OUTLIERS: Final = 7
-#: An OCO leg is lowered with the other one, and cannot be raised.
+#: Reducing an OCO leg also reduces the other leg, and a leg's quantity cannot be raised.
 MATCHED_LEGS: Final = 7
 #: Amendments and reductions respect the minimum quantity and notional.
 AMENDED_MINIMUMS: Final = 7
@@ -105,11 +106,12 @@ STOP_AMENDMENTS: Final = 7
 ATTRIBUTE_FLAGS: Final = 7
 #: Market orders take part in auctions.
 MARKET_AUCTIONS: Final = 7
-#: A bust cancels the orders that hold what it needs, lets a cover take over lots, and reports the real state of orders.
+#: A bust cancels orders to free the funds it needs, lets a covering account take over lots, and reports the current
+#: state of the orders.
 FAIR_BUSTS: Final = 8
 FREEZES: Final = 8
 
-#: Only an uncrossing that is scheduled or commanded trades: no overdue close, edit of a calendar, or end of a pre-open.
+#: Only a scheduled or commanded uncrossing trades; an overdue close, a calendar edit or the end of a pre-open does not.
 SCHEDULED_UNCROSSINGS: Final = 8
 #: There are twice as many sources of funding, and ``auto`` is accepted beyond their limit.
 MORE_SOURCES: Final = 8
@@ -117,7 +119,8 @@ MORE_SOURCES: Final = 8
 SPECIAL_DAYS: Final = 8
 #: An order's fee is rounded as a running total, and so is its hold; the fees of instruments without assets are exact.
 RUNNING_FEES: Final = 8
-#: A market buy counts, in auctions and at a band, only for what it can pay, and is stopped for nothing that it can pay.
+#: In auctions and at a band, a market buy counts only for the quantity that its account can afford, and it is never
+#: stopped for lack of funds while it can pay.
 PAYABLE_ORDERS: Final = 8
 #: A REPLACE can keep the order's self-trade prevention and post-only.
 KEPT_CHOICES: Final = 8
@@ -136,16 +139,17 @@ TWO_STOP_LEGS: Final = 9
 #: Perpetual contracts, and their clearing house.
 FUTURES: Final = 10
 
-#: In a contract, no limit blocks an exit, a position limit counts the position, no trade makes a loss that the wallet
-#: cannot pay, and a funding time is paid once.  An order that ends with its position needs that position, and an
-#: account has a cancel timer in each contract.  A new mark can name the pinned mark that it replaces.
+#: In a contract: no limit blocks an order that closes a position, the position limit counts the open position, no trade
+#: causes a loss that the wallet cannot pay, and each funding payment is made once.  An order that ends with its
+#: position requires an open position, and an account has a cancel timer per contract.  A SET_MARK can name the pinned
+#: mark that it replaces.
 FAIR_CONTRACTS: Final = 11
 
 #: Deposits, transfers and withdrawals can form a group, of which all or none are executed.
 FUNDING_GROUPS: Final = 12
 #: One log entry lists an instrument and sets its assets.
 LISTING_WITH_ASSETS: Final = 12
-#: New positions sum their fees in the base asset, and new futures wallets what they have not earned by trading.
+#: New positions total their base-asset fees, and new futures wallets total the money that did not come from trading.
 PROFIT_TOTALS: Final = 12
 #: Each instrument keeps its latest trades, for their median price.
 MEDIAN_PRICES: Final = 12

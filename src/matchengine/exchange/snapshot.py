@@ -5,7 +5,7 @@
     snapshot   = magic | u16 format | i64 exchange time (ns) | statistics | sessions | state | recorded | futures
     statistics = u32 instruments | (u32 instrument | i64 open | i64 high | i64 low | i64 volume)*, of this day
     sessions   = u64 last epoch | u32 sessions of gateways
-                 | (change that stores one, as in :mod:`matchengine.exchange.layout`)*, by name
+                 | (a STORE change, as in :mod:`matchengine.exchange.layout`)*, by name
     state      = u64 last order id | u64 last trade id | u32 instruments | definition* | sequences | rules | timers
                  | limits | positions | client ids | instruments' assets | balances | grants | calendars | treasury
                  | steps | unseen | orders of each instrument | waiting stop orders of each instrument | endings
@@ -19,7 +19,7 @@
     instruments' assets = u32 count | (u32 instrument | u32 base | u32 quote | u32 fee account | u32 fee is received
                  | u32 highest fee | u128 base per lot | u128 quote per tick times lot)*, by instrument
     balances   = u32 count | (u32 account | u32 asset | u128 free | u128 reserved)*, by account and asset, without those
-                 where both are 0; what orders hold follows from the orders
+                 where both are 0; holds are recomputed from the orders
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
     calendars  = see :mod:`matchengine.exchange.calendars`; from format 8 on
     treasury   = u32 assets | (as in a kind-9 batch | i128 total)* | u32 sources | (name | u64 next number)*
@@ -34,38 +34,38 @@
                  | i32 fee rounding
     terms      = i64 display | i64 hidden | i64 limit | i32 self-trade prevention | i64 OCO leg's order id
                  | i64 hold price
-    limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
+    limits     = u32 limits | (u32 account | u32 limit | i64 value)*, the account-wide limits that are not 0
     positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6
                  | i32 fee rounding | base fees | own rates)*; the last sum, the fees in the quote asset, is signed
     base fees  = signed sum of 24 bytes | u8 whether they are summed; from format 13 on
     own rates  = i32 maker rate | i32 taker rate, each -2^31 for none; from format 14 on
-    timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
-    endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
+    timers     = u32 timers | (u32 account | i64 time)*: when each account's orders are cancelled, earliest first
+    endings    = block* of (u64 order id | i64 time), the orders' expire times, earliest first
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention | u8 flags
                       | i32 fee rounding
-    trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the first to be moved first
+    trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the next to move first
     recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders, by id
     a recorded order = u64 order id | i64 quantity | i64 entry time | i64 time of the last report | u8 parts
                       | u8 order type | u8 time in force | u8 flags | notional and attributes, as in a full report
     futures    = see :mod:`matchengine.exchange.futures.snapshot`; from format 11 on
 
-The key is the price, or the stop price of a waiting order, and is negated for bids and for stops to sell.  An order
-whose ``cum`` is below 0 has terms, and has executed -1 - ``cum``.  If a waiting order was reached while orders were
-collected (from level 4 on), its key is that of the first stop price to be reached, and ``hidden`` is its own one.
-A take-profit order has the key of a stop of the other side.  Trailing stops that are not active come behind the others,
-first those that wait for falling prices; their key is the activation price, negated for those, and ``hidden`` is the
-distance.
+An order's key is its price, or the stop price of an untriggered stop, and is negated for bids and for sell stops.  A
+negative ``cum`` marks an order that has a terms record; its executed quantity is -1 - ``cum``.  If a stop's price was
+reached in a call phase (from level 4 on), it has the key that triggers first, and ``hidden`` holds its stop price.
+A take-profit order has the key of a stop on the other side.  Trailing stops that are not active yet come after the
+other stops, beginning with those that wait for a falling price.  Their key is the activation price, negated if they
+wait for a falling price, and ``hidden`` holds the trailing distance.
 
-There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
-endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
-3 has neither ``steps`` nor ``unseen``, format 4 has no ``sessions``, and format 7 has no ``recorded``,
-assets, balances, treasury, flags, hold prices and sixth sums.  Format 8 has no fee roundings, which are the millionths
-of a unit by which fees were rounded up.  Among the parts of a recorded order, 16 says that it has had fills that are
-not known.
+The format number is the feature level plus one.  Format 1 has no ``sequences``, stops, endings or terms.  Format 2 has
+no statistics, rules, timers, limits, positions, client ids, grants or OCO legs.  Format 3 has no ``steps`` or
+``unseen``, and format 4 has no ``sessions``.  Format 7 has no ``recorded``, assets, balances, treasury, flags, hold
+prices or sixth sums.  Format 8 has no fee roundings, which are the millionths of a unit by which fees were rounded up.
+In the ``parts`` of a recorded order, the bit 16 means that some of the order's fills are unknown.
 
-The hash is taken over ``state`` and, if any was ever claimed, ``sessions``, and if any contract is listed, ``futures``.
-Without time, statistics and ``recorded``, it does not depend on how spot commands were batched and stamped.
+The state hash covers ``state``, plus ``sessions`` if a session was ever claimed, and ``futures`` if a contract is
+listed.  It leaves out time, statistics and ``recorded``, so it does not depend on how spot commands were batched and
+timestamped.
 """
 
 from __future__ import annotations
@@ -87,18 +87,18 @@ from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, RecentTrade
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, NO_OWN_RATE, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
-#: Stands in the place of self-trade prevention for an order that ends with the auction.  From level 4 on, one for the
-#: opening has another number.
+#: Stored in the self-trade prevention field of an order that is valid for one auction only.  From level 4 on, an
+#: at-the-opening order has OPENING_ONLY instead.
 AUCTION_ONLY: Final = 8
 OPENING_ONLY: Final = 9
-#: The flags of an order: it ends with the trading day, takes profit, or waits for its activation price.
+#: The flags of an order: it is a DAY order, a take-profit order, or a trailing stop that awaits its activation price.
 FOR_DAY: Final = 1
 TAKES_PROFIT: Final = 2
 NOT_ACTIVE: Final = 4
-#: With NOT_ACTIVE: the activation price is on the side of a loss.
+#: With NOT_ACTIVE: the activation price triggers like a stop price, not like a take-profit price.
 WAITS_FOR_LOSS: Final = 16
-#: In the place of an order's fee rounding: it was entered below the level RUNNING_FEES, and has not traded at that
-#: level.  It still holds the fee for each lot, so that a rise of the level changes no balance.
+#: Stored as the fee rounding of an order that was entered below the level RUNNING_FEES and has not traded since the
+#: level rose.  Its hold still rounds the fee per lot, so that raising the level changes no balance.
 PER_LOT: Final = -1
 
 _MAGIC: Final = b"MEXCHNGE"
@@ -118,7 +118,7 @@ LIMIT: Final = Struct("<IIq")
 STEP: Final = Struct("<Iqq")
 STATISTICS: Final = Struct("<Iqqqq")
 SUM_BYTES: Final = 24
-#: Without their flags.
+#: The records of a displayed and of a hidden order, without the flags and fee rounding that later levels append.
 ORDER: Final = Struct("<QQIqqq")
 UNSEEN: Final = Struct("<QQIIqqqqqBbBB")
 ASSETS: Final = Struct("<IIIIII16s16s")
@@ -126,7 +126,7 @@ BALANCE: Final = Struct("<II16s16s")
 #: Small enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
-#: No exchange counts or trades this much.  Beyond it, the kernel's integers could overflow with the next commands.
+#: No real exchange reaches these counts and sums.  Beyond them, the kernel's integers could overflow in later commands.
 _MAX_COUNT: Final = 2**62 - 1
 _MAX_SUM: Final = 2**190 - 1
 _MAX_CHUNK_BYTES: Final = 1024 * 1024
@@ -170,7 +170,7 @@ def terms_layout(level: int) -> Struct:
 
 
 def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
-    """What precedes the state in a snapshot; ``statistics`` are packed records."""
+    """The snapshot's header and statistics; ``statistics`` are packed records."""
     header = _HEADER.pack(_MAGIC, level + 1, time)
     if level < levels.STORED_STATISTICS:
         return header
@@ -178,23 +178,23 @@ def encode_header(level: int, time: int, statistics: bytes = b"") -> bytes:
 
 
 def encode_head(last_order_id: int, last_trade_id: int, instruments: Sequence[Instrument]) -> Iterator[bytes]:
-    """What precedes the orders in the state, made on demand."""
+    """The counters and instrument definitions that begin the ``state`` section, produced on demand."""
     counters = _COUNTERS.pack(last_order_id, last_trade_id, len(instruments))
     yield counters + b"".join(instrument.pack() for instrument in instruments)
 
 
 def bounded_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """The same bytes in chunks of at most 1 MiB, which a table of many instruments or assets exceeds."""
+    """Split parts into chunks of at most 1 MiB; a large table of instruments or assets can exceed that size."""
     for part in parts:
         for start in range(0, len(part), _MAX_CHUNK_BYTES):
             yield part[start : start + _MAX_CHUNK_BYTES]
 
 
 class ExchangeSnapshotReader:
-    """Reads a snapshot, and checks all but client ids and orders; ValueError for what cannot be.
+    """Reads a snapshot and validates everything but client ids and orders; raises ValueError for invalid data.
 
-    What precedes ``sequences`` is read at once.  The methods come in the order of the parts, and each iterator must be
-    exhausted.  It is empty at a level that lacks its part.
+    The constructor reads everything before ``sequences``.  Call the methods in the order of the sections, and exhaust
+    each iterator.  An iterator is empty if the snapshot's level does not have its section.
     """
 
     def __init__(self, chunks: Iterable[bytes]) -> None:
@@ -206,7 +206,7 @@ class ExchangeSnapshotReader:
             raise ValueError(f"snapshot: format {form} is not one from 1 to {levels.NEWEST_LEVEL + 1}")
         self.level: int = form - 1
         self.time: int = time
-        #: Of the instruments that have traded on the day of ``time``.
+        #: The statistics of the instruments that have traded on the day of ``time``.
         self.statistics = self._read_statistics()
         has_sessions = self.level >= levels.GATEWAY_SESSIONS
         self.gateway_sessions = read_sessions(self._reader.take, self.level) if has_sessions else GatewaySessions()
@@ -221,7 +221,7 @@ class ExchangeSnapshotReader:
         if (last := max(self.statistics, default=0)) > self._instruments:
             raise ValueError(f"snapshot: instrument {last} has impossible statistics")
         self.table = self._read_table()
-        #: After :meth:`limits`: how many open orders the accounts have for which that is counted.
+        #: Filled by :meth:`limits`: the number of open orders of each account whose orders are counted.
         self.order_counts: dict[int, int] = {}
         #: Empty until :meth:`read_calendars`.
         self.calendars = Calendars()
@@ -231,9 +231,9 @@ class ExchangeSnapshotReader:
         return layout.unpack(self._reader.take(layout.size))
 
     def _records(self, layout: Struct, from_level: int) -> Iterator[tuple[Any, ...]]:
-        """The records behind a count, in a part that exists from a level on."""
+        """Read a count and that many records; nothing if the snapshot's level is below ``from_level``."""
         (missing,) = self._unpack(_COUNT) if self.level >= from_level else (0,)
-        # Some at a time, so that a damaged count finds the end of the snapshot, and takes no memory before.
+        # Read in blocks, so that a corrupt count runs into the end of the snapshot without a huge allocation.
         while missing:
             count = min(missing, _ORDERS_PER_BLOCK)
             yield from layout.iter_unpack(self._reader.take(count * layout.size))
@@ -252,8 +252,8 @@ class ExchangeSnapshotReader:
         for _ in range(self._instruments):
             fixed = self._reader.take(INSTRUMENT.size)
             definition = fixed + self._reader.take(definition_size(fixed) - INSTRUMENT.size)
-            # By the same rules as for a new instrument, so that a damaged snapshot cannot bring in an invalid one.
-            # Which instruments are delisted is only known later.
+            # Validate like a new instrument, so that a corrupt snapshot cannot introduce an invalid one.
+            # Delistings are read later, so assume for now that a repeated symbol was delisted.
             number, reason = table.define(definition, self.level, lambda _: self.level >= levels.RELISTING)
             if not number:
                 raise ValueError(f"snapshot: instrument {len(table) + 1}: {reason.name}")
@@ -296,11 +296,11 @@ class ExchangeSnapshotReader:
             yield instrument, rule, value
 
     def _can_be_rule(self, rule: int, value: int) -> bool:
-        # A tick table is a part of its own, and the end of a day is an action.
+        # Neither is stored as a rule: tick tables have their own section, and END_DAY is an action.
         return rule not in (Rule.PRICE_STEP, Rule.END_DAY) and is_rule_value(rule, value, self.level)
 
     def timers(self) -> Iterator[tuple[int, int]]:
-        """(account, time) of all timers, the first one first."""
+        """(account, time) of all cancel timers, the earliest first."""
         seen, last = set(), 1
         for account, time in self._records(ACCOUNT, levels.CANCEL_TIMERS):
             if account not in self._accounts or time < last or account in seen:
@@ -310,7 +310,7 @@ class ExchangeSnapshotReader:
             yield account, time
 
     def limits(self) -> Iterator[tuple[int, int, int]]:
-        """(account, limit, value) of the limits in all instruments, but for ORDERS, which the orders say."""
+        """(account, limit, value) of the account-wide limits, except ORDERS, which goes into ``order_counts``."""
         seen = set()
         for account, limit, value in self._records(LIMIT, levels.RULES_AND_LIMITS):
             key = account << 32 | limit
@@ -353,7 +353,7 @@ class ExchangeSnapshotReader:
             yield None if rate == NO_OWN_RATE else rate
 
     def client_ids(self) -> Iterator[bytes]:
-        """Blocks of the records of all client ids that are texts."""
+        """The blocks of records with the text client ids."""
         return read_blocks(self._reader.take) if self.level >= levels.TEXT_IDS else iter(())
 
     def instrument_assets(self) -> Iterator[tuple[int, InstrumentAssets]]:
@@ -385,23 +385,23 @@ class ExchangeSnapshotReader:
         return read_grants(self._reader.take, self.level) if self.level >= levels.GRANTS else Grants()
 
     def read_calendars(self, is_listed: Callable[[int], bool]) -> None:
-        """Fill ``calendars``; ``is_listed`` says of an instrument that it is not delisted."""
+        """Fill ``calendars``; ``is_listed(number)`` says whether an instrument is still listed."""
         if self.level >= levels.TRADING_DAYS:
             self.calendars.read(self._reader.take, lambda number: 0 < number <= self._instruments and is_listed(number))
 
     def read_treasury(self, load: Callable[[Callable[[int], bytes], int], None]) -> None:
-        """Let ``load``, which is :meth:`~.treasury.Treasury.load`, read that part."""
+        """Read the ``treasury`` section with ``load``, which is :meth:`~.treasury.Treasury.load`."""
         if self.level >= levels.BALANCES:
             load(self._reader.take, self.last_trade_id)
 
     def steps(self) -> Iterator[tuple[int, int, int]]:
         """(instrument, from price, step) of all tick tables, in rising order."""
-        # No price is below 0, and every price is a multiple of 1.
+        # Start values that accept any first range: no price is below 0, and every price is a multiple of 1.
         last, ranges, last_start, last_step = 1, 0, -1, 1
         for instrument, start, step in self._records(STEP, levels.TICK_TABLES):
             if instrument != last:
                 ranges, last_start, last_step = 0, -1, 1
-            # A range begins at a price that both its own step and the one below allow.
+            # A range must start at a multiple of both its own tick size and the previous range's.
             fits = step > 0 and start > last_start and not start % step and not start % last_step
             if not (fits and last <= instrument <= self._instruments and ranges < MAX_RANGES):
                 raise ValueError(f"snapshot: instrument {instrument} cannot have the step {step} from {start} on")
@@ -409,7 +409,7 @@ class ExchangeSnapshotReader:
             yield instrument, start, step
 
     def turn(self) -> int:
-        """How many turns hidden orders have had."""
+        """The last time priority number ("turn") that was given to a hidden order."""
         last_turn: int = self._unpack(_TURN)[0] if self.level >= levels.HIDDEN_ORDERS else 0
         if not 0 <= last_turn <= _MAX_COUNT:
             raise ValueError(f"snapshot: hidden orders cannot have had {last_turn} turns")
@@ -425,7 +425,7 @@ class ExchangeSnapshotReader:
         return self._orders(from_level=0)
 
     def stops(self) -> Iterator[tuple[int, bytes, bytes]]:
-        """The same for the stop orders that wait."""
+        """Like :meth:`orders`, for the untriggered stop orders."""
         return self._orders(levels.ORDER_ATTRIBUTES)
 
     def _orders(self, from_level: int) -> Iterator[tuple[int, bytes, bytes]]:
@@ -435,7 +435,7 @@ class ExchangeSnapshotReader:
                 yield number, self._reader.take(count * order.size), self._reader.take(terms * more.size)
 
     def endings(self) -> Iterator[bytes]:
-        """The records of every block of orders that end by time."""
+        """The records of every block of order expiry times."""
         for count, _ in self._counts(levels.ORDER_ATTRIBUTES):
             yield self._reader.take(count * ENDING.size)
 
@@ -453,7 +453,7 @@ class ExchangeSnapshotReader:
             yield self._reader.take(size)
 
     def _counts(self, from_level: int) -> Iterator[tuple[int, int]]:
-        """The two counts of each block up to one that is not full, in a part that exists from a level on."""
+        """(records, terms) of each block, up to the first that is not full; nothing below ``from_level``."""
         count = _ORDERS_PER_BLOCK if self.level >= from_level else 0
         while count == _ORDERS_PER_BLOCK:
             count, terms = self._unpack(_COUNTS)
@@ -462,7 +462,7 @@ class ExchangeSnapshotReader:
             yield count, terms
 
     def take(self, size: int) -> bytes:
-        """The next bytes of the part ``futures``."""
+        """The next bytes of the ``futures`` section."""
         return self._reader.take(size)
 
     def finish(self) -> None:
