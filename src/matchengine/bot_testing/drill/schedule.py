@@ -4,8 +4,21 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection, Iterable
+from typing import Final
 
 from matchengine.bot_testing.embedded.faults.kinds import PROXY_FAULTS, DrillFault, DrillFaultKind
+
+#: The duration of a fault that loses a request or its response.
+_LOSS_S: Final = 2
+#: How long queries deny that an order exists.
+_UNKNOWN_ORDER_S: Final = 2
+_REQUEST_WEIGHT_S: Final = 10
+#: The seed chooses from these ranges, which include both ends.
+_CALM_TENTHS_OF_S: Final = (5, 15)
+_ANSWER_DELAY_S: Final = (2, 4)
+_RETRY_AFTER_S: Final = (4, 6)
+_HALT_S: Final = (2, 4)
+_GAP_PERCENT: Final = (3, 10)
 
 
 def parse_kinds(names: Iterable[str]) -> set[DrillFaultKind]:
@@ -20,43 +33,65 @@ def parse_kinds(names: Iterable[str]) -> set[DrillFaultKind]:
 def plan_faults(seed: int, kinds: Collection[DrillFaultKind]) -> list[DrillFault]:
     """One or two faults of each kind.  Leaving out a kind changes no other."""
     chance = random.Random(seed)
+    # A seed must begin with the same faults in every release.  So each group is drawn and shuffled before the next one,
+    # and new kinds go into a new group at the end.
+    faults = [*_basic_faults(chance), *_habit_faults(chance), *_request_faults(chance), *_races(chance)]
+    return [fault for fault in faults if fault.kind in kinds]
 
-    def calm_s() -> float:
-        return chance.randint(5, 15) / 10
 
-    first = [
-        DrillFault(DrillFaultKind.LOST_ANSWER, calm_s(), 2),
-        DrillFault(DrillFaultKind.LOST_ANSWER, calm_s(), 2, has_error=True),
-        DrillFault(DrillFaultKind.SLOW_ANSWERS, calm_s(), chance.randint(2, 4)),
-        DrillFault(DrillFaultKind.DROPPED_STREAMS, calm_s()),
-        DrillFault(DrillFaultKind.RATE_LIMIT, calm_s(), chance.randint(4, 6)),
-        DrillFault(DrillFaultKind.HALT, calm_s(), chance.randint(2, 4)),
-        DrillFault(DrillFaultKind.PRICE_GAP, calm_s(), percent=chance.choice((-1, 1)) * chance.randint(3, 10)),
-        DrillFault(DrillFaultKind.KILLED_LEADER, calm_s()),
+def _basic_faults(chance: random.Random) -> list[DrillFault]:
+    faults = [
+        DrillFault(DrillFaultKind.LOST_ANSWER, _calm_s(chance), duration_s=_LOSS_S),
+        DrillFault(DrillFaultKind.LOST_ANSWER, _calm_s(chance), duration_s=_LOSS_S, has_error=True),
+        DrillFault(DrillFaultKind.SLOW_ANSWERS, _calm_s(chance), duration_s=chance.randint(*_ANSWER_DELAY_S)),
+        DrillFault(DrillFaultKind.DROPPED_STREAMS, _calm_s(chance)),
+        DrillFault(DrillFaultKind.RATE_LIMIT, _calm_s(chance), duration_s=chance.randint(*_RETRY_AFTER_S)),
+        DrillFault(DrillFaultKind.HALT, _calm_s(chance), duration_s=chance.randint(*_HALT_S)),
+        DrillFault(DrillFaultKind.PRICE_GAP, _calm_s(chance), percent=_gap_percent(chance)),
+        DrillFault(DrillFaultKind.KILLED_LEADER, _calm_s(chance)),
     ]
-    chance.shuffle(first)
-    # These are drawn afterwards, so that a seed of version 0.3.0 begins with the faults that it had there.  By their
-    # turn, the bot has also shown whether it cancels orders and uses streams.
-    last = [
+    chance.shuffle(faults)
+    return faults
+
+
+def _habit_faults(chance: random.Random) -> list[DrillFault]:
+    """Faults that come after the bot has shown its habits: whether it cancels orders and uses streams."""
+    offset_s = PROXY_FAULTS[DrillFaultKind.CLOCK_OFFSET]
+    faults = [
         # With an error, because HTTP libraries repeat a DELETE whose connection is cut, and the bot would not notice.
-        DrillFault(DrillFaultKind.LOST_CANCEL, calm_s(), 2, has_error=True),
-        DrillFault(DrillFaultKind.SILENT_STREAMS, calm_s()),
-        DrillFault(DrillFaultKind.CLOCK_OFFSET, calm_s(), PROXY_FAULTS[DrillFaultKind.CLOCK_OFFSET]),
+        DrillFault(DrillFaultKind.LOST_CANCEL, _calm_s(chance), duration_s=_LOSS_S, has_error=True),
+        DrillFault(DrillFaultKind.SILENT_STREAMS, _calm_s(chance)),
+        DrillFault(DrillFaultKind.CLOCK_OFFSET, _calm_s(chance), duration_s=offset_s),
     ]
-    chance.shuffle(last)
-    # The same holds for a seed of version 0.4.0.
-    latest = [
-        DrillFault(DrillFaultKind.LOST_REQUEST, calm_s(), 2),
-        DrillFault(DrillFaultKind.LOST_REQUEST, calm_s(), 2, has_error=True),
+    chance.shuffle(faults)
+    return faults
+
+
+def _request_faults(chance: random.Random) -> list[DrillFault]:
+    faults = [
+        DrillFault(DrillFaultKind.LOST_REQUEST, _calm_s(chance), duration_s=_LOSS_S),
+        DrillFault(DrillFaultKind.LOST_REQUEST, _calm_s(chance), duration_s=_LOSS_S, has_error=True),
         # With an error, because a bot that has its answer need not ask.
-        DrillFault(DrillFaultKind.UNKNOWN_ORDER, calm_s(), 2, has_error=True),
-        DrillFault(DrillFaultKind.REQUEST_WEIGHT, calm_s(), 10),
+        DrillFault(DrillFaultKind.UNKNOWN_ORDER, _calm_s(chance), duration_s=_UNKNOWN_ORDER_S, has_error=True),
+        DrillFault(DrillFaultKind.REQUEST_WEIGHT, _calm_s(chance), duration_s=_REQUEST_WEIGHT_S),
     ]
-    chance.shuffle(latest)
+    chance.shuffle(faults)
+    return faults
+
+
+def _races(chance: random.Random) -> list[DrillFault]:
     # A fill that the bot has overlooked shows in its position when the next order fills too.
-    races = [
-        DrillFault(DrillFaultKind.PARTIAL_FILL_BEFORE_CANCEL, calm_s()),
-        DrillFault(DrillFaultKind.FILL_BEFORE_CANCEL, calm_s()),
-        DrillFault(DrillFaultKind.FILL_BEFORE_CANCEL, calm_s()),
+    return [
+        DrillFault(DrillFaultKind.PARTIAL_FILL_BEFORE_CANCEL, _calm_s(chance)),
+        DrillFault(DrillFaultKind.FILL_BEFORE_CANCEL, _calm_s(chance)),
+        DrillFault(DrillFaultKind.FILL_BEFORE_CANCEL, _calm_s(chance)),
     ]
-    return [fault for fault in first + last + latest + races if fault.kind in kinds]
+
+
+def _calm_s(chance: random.Random) -> float:
+    return chance.randint(*_CALM_TENTHS_OF_S) / 10
+
+
+def _gap_percent(chance: random.Random) -> int:
+    direction = chance.choice((-1, 1))
+    return direction * chance.randint(*_GAP_PERCENT)
