@@ -6,14 +6,14 @@ A reading order for newcomers:
 
 1. ``types``, ``messages``, ``proposals`` and ``ready``: the data that goes in and out.
 2. ``raft``: ``step``, ``tick``, ``propose`` and ``ready``, and which file handles what.
-3. ``core``: the state that all roles share.  ``terms``: what the term of a message does, in one table.
+3. ``core``: the state that all roles share.  ``terms``: how a server reacts to the term of a message.
 4. ``candidacy`` and ``voting``: an election, from both sides.
-5. ``leadership``: how entries are appended, and when a leader steps down.  ``quorum`` has the rule that commits
-   them; ``replication`` sends them;
-   ``progress`` and ``match_search`` have the state tables of one follower.
+5. ``leadership``: how entries are appended, and when a leader steps down.  ``quorum`` has the commit rule, and
+   ``replication`` sends the entries.  ``progress`` and ``match_search`` have the state tables for one follower.
 6. ``follower`` and ``install``: how a follower takes entries and snapshots.
-7. ``log``, ``writes`` and ``outbox``: what is durable, and what has to wait for that.
+7. ``log``, ``writes`` and ``outbox``: which state is durable, and which messages wait for the disk.
 
-The others are about one thing each: ``membership`` with ``membership_rules`` and ``configuration``, ``reads``,
-``transfer``, ``removed_servers``, ``pace``, ``disk_comparison``.
+The remaining modules cover one feature each: membership changes (``membership``, ``membership_rules`` and
+``configuration``), linearizable reads (``reads``), leadership transfer (``transfer``), telling servers of their removal
+(``removed_servers``), adaptive timeouts (``pace``), and detecting a leader's slow disk (``disk_comparison``).
 """

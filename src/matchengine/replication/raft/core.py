@@ -96,7 +96,7 @@ class Core:
         self._reason = reason
 
     def set_leader(self, leader_id: ServerId, leader_address: str = "") -> None:
-        """Remember who leads; ``""``: unknown."""
+        """Record the current leader; an empty ``leader_id`` means that it is unknown."""
         self.leader_id = leader_id
         if leader_id:
             self.leader_of_term = leader_id
@@ -224,7 +224,7 @@ class Core:
         return ticks * self.config.timing.tick_ms
 
     def contradict(self, token: int, error: str) -> None:
-        """Fail a call that breaks the protocol, and count it."""
+        """Fail a call that violates the protocol, and count the violation."""
         self.contradictions += 1
         self.outbox.fail(token, error)
 

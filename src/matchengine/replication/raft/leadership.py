@@ -58,7 +58,7 @@ class Leadership:
         self._core = core
         self.term = core.term
         self.peers: dict[ServerId, Progress] = {}
-        #: The peers that vote, those with the longest logs first.
+        #: The voting peers, sorted by match index, highest first.
         self._voters: list[Progress] = []
         self._removed = RemovedServers()
         self._disks = DiskComparison(core)
@@ -96,7 +96,7 @@ class Leadership:
             self._accept(key, self._append(EntryType.BARRIER, appended_at=proposal.appended_at))
 
     def read(self, key: int, _: Read) -> None:
-        """Serve the read with the next read round."""
+        """Queue the read for the next read round."""
         # Reads are served even during a transfer or removal: they append nothing, and their round proves that we lead.
         self.reads.add(key)
 
@@ -135,7 +135,7 @@ class Leadership:
     # --- membership ------------------------------------------------------------------------
 
     def change(self, key: int, change: ChangeMembership) -> None:
-        """Make a membership change now or after those in progress, or refuse it."""
+        """Start a membership change, queue it behind the changes in progress, or refuse it."""
         if self._is_closed(key):
             return
         if len(self.waiting_changes) >= self._core.config.max_waiting_changes:
@@ -176,7 +176,7 @@ class Leadership:
         core.membership.append(entry.index, configuration)
         self._accept(key, entry)
         self._update_peers(core.now + _GRACE_TIMEOUTS * core.ticks.election_timeout)
-        # Entries and reads may have waited only for a voter that is gone now.
+        # The quorum has changed, so waiting entries and reads may have one now.
         self._advance_commit()
         self._confirm_reads()
 
@@ -227,7 +227,7 @@ class Leadership:
 
     @property
     def _is_leaving(self) -> bool:
-        """Whether this leader has no vote in the committed configuration; it steps down once that is applied."""
+        """Whether the committed configuration removes or demotes this leader, which steps down after applying it."""
         membership = self._core.membership
         return membership.is_settled and self._core.id not in membership.voters
 
@@ -460,7 +460,7 @@ class Leadership:
     def _answers_appends(self, progress: Progress) -> bool:
         now = self._core.now
         timeout = self._core.pace.election_timeout
-        # A follower that installs a snapshot gets no appends, so nothing shows that its disk works.
+        # A follower that is installing a snapshot gets no appends, so there is no evidence that its disk works.
         if progress.mode is Mode.SNAPSHOT or not self._is_heard(progress):
             return False
         # A recent late response disqualifies too: if all disks are slow, a follower may finish just before the leader.
@@ -470,7 +470,7 @@ class Leadership:
     def _hears_quorum(self) -> bool:
         """Whether a majority of voters answered within the lease (thesis section 6.2)."""
         core = self._core
-        # The leader's own id counts only if it is a voter: one that is leaving needs a majority of the others.
+        # The leader counts itself only if it is a voter; a departing leader needs a quorum of the others.
         heard = [peer for peer, p in self.peers.items() if self._is_heard(p) or p.is_in_grace(core.now)]
         return is_quorum([core.id, *heard], core.membership.voters)
 

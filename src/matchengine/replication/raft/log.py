@@ -251,11 +251,11 @@ class RaftLog:
         """The state machine has applied everything up to ``index``."""
         if self.restoring:
             if self.snapshot is None or index < self.snapshot.index:
-                return  # a report from before the restore
+                return  # a stale report from before the restore
             self.restoring = False
         before = self.applied
         self.applied = max(before, min(index, self.handed))
-        # After a restore, ``before`` still lies before the new log.
+        # After a restore, ``before`` is below the new log's first index; ``size`` ignores that part.
         self.unapplied_bytes -= self.size(before, self.applied)
         while self._unapplied and self._unapplied[0] <= self.applied:
             self._unapplied.popleft()

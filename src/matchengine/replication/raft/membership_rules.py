@@ -57,7 +57,7 @@ def changed(configuration: Configuration, change: ChangeMembership) -> Configura
         case ChangeKind.REMOVE_SERVER:
             servers = _without(configuration, change.server_id)
     result = Configuration(servers)
-    # The whole result is checked: a repeated address or the loss of the last voter does not show in the change.
+    # Check the resulting configuration: a duplicate address or the loss of the last voter is visible only there.
     check_configuration(result)
     return result
 

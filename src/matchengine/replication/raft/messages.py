@@ -141,7 +141,7 @@ class Answered(msgspec.Struct, frozen=True, gc=False):
 
 
 class Unanswered(msgspec.Struct, frozen=True, gc=False):
-    """The call failed or its deadline passed.
+    """The call to ``peer`` failed or timed out.
 
     ``too_old`` is set when the peer says that it does not know pre-votes ("unexpected command", or gRPC's
     UNIMPLEMENTED), which counts as a grant.

@@ -76,7 +76,7 @@ class Outbox:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing is ready."""
+        """Whether there is no output for the driver; held messages do not count."""
         return not (
             self.requests
             or self.responses

@@ -19,7 +19,7 @@ from matchengine.replication.raft.types import ServerId, Term
 
 #: The longest timeout, in multiples of the profile's.
 WIDEST: Final = 5
-#: A timeout is this many times the slowest delay: an election on slow disks takes the candidate's write and a voter's.
+#: A timeout is this multiple of the slowest delay, because an election needs the candidate's write and a voter's.
 _MARGIN: Final = 3
 #: Timeouts change in steps of half the profile's, so that there are few changes to log.
 _STEPS: Final = 2
@@ -35,9 +35,9 @@ def latest_answer_s(timing: Timing) -> float:
 class Pace:
     """The measured delays of one server, and its timeouts in ticks.
 
-    Callers need to report only gaps above ``in_time`` and durations above ``slowest``; others change nothing.
-    ``heartbeat_timeout``, ``election_timeout`` and ``lease`` are the profile's values, all widened by the same factor.
-    ``changed`` is called after every change with a line for the operator's log.
+    Callers need to report only gaps above ``in_time`` and durations above ``slowest``, since shorter ones change
+    nothing.  ``heartbeat_timeout``, ``election_timeout`` and ``lease`` are the profile's values, all widened by the
+    same factor.  ``changed`` is called after every change with a line for the operator's log.
     """
 
     __slots__ = (
@@ -127,7 +127,7 @@ class Pace:
         """Expire old measurements."""
         if now >= self._until:
             self._until = now + self._memory
-            # The last period still counts, so a delay just before its end is not forgotten at once.
+            # The previous period still counts, so that a delay measured just before the rollover is not lost at once.
             self.slowest, self._last = 0, self.slowest
             self.in_time = self._ticks.heartbeat_interval
             self._adapt("")

@@ -110,7 +110,7 @@ class Progress:
         self.lost_call = False
         #: Until this tick, a newly added server counts as reachable even though it has not responded.
         self.grace_until = now
-        #: The newest read round that the follower has confirmed (see ``reads.py``).
+        #: The newest read round that the follower has acknowledged (see ``reads.py``).
         self.acked_round = 0
         #: When each heartbeat in flight was sent, and when the next one is due.
         self.heartbeats_sent_at: deque[int] = deque()
@@ -215,8 +215,8 @@ class Progress:
         self.may_have_applied = min(self.may_have_applied, last_log)
         self.next = self.search.refused(request.prev_log_index, last_log, self.match, first_offered)
         if not is_probe:
-            # An acknowledgement may have overtaken this answer.  Only the answer to a probe that is sent from now on
-            # shows whether the follower has lost entries that it acknowledged.
+            # An acknowledgement may have overtaken this rejection, so stay above ``match``.  Only a new probe can show
+            # whether the follower has really lost entries that it acknowledged.
             self.next = max(self.next, self.match + 1)
         self.sent_commit = 0
         return True

@@ -1,4 +1,4 @@
-"""What ``Raft.propose`` takes, and the reasons for which it refuses."""
+"""The proposals that ``Raft.propose`` accepts, and the reasons for refusing one."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class ChangeKind(IntEnum):
 class ChangeMembership(msgspec.Struct, frozen=True, gc=False):
     """Add, demote or remove one server.  ``prev_index``, unless 0, must be the latest configuration's index.
 
-    The change waits until the latest configuration is committed, and an entry of the leader's own term as well.
+    The change waits until both the latest configuration and an entry of the leader's own term are committed.
     """
 
     kind: ChangeKind

@@ -52,13 +52,13 @@ class ReadRounds:
 
     @property
     def can_begin(self) -> bool:
-        """Whether reads wait for a round and one more may begin."""
+        """Whether reads are waiting and another round may start."""
         max_rounds = MAX_ROUNDS if self._has_waited else _PROMPT_ROUNDS
         return bool(self._waiting) and len(self._rounds) < max_rounds
 
     @property
     def are_unconfirmed(self) -> bool:
-        """Whether a round waits for answers."""
+        """Whether any round is still waiting for a quorum."""
         return bool(self._rounds)
 
     def begin(self, commit: Index) -> None:

@@ -89,7 +89,7 @@ class SoftState(msgspec.Struct, frozen=True, gc=False):
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """Everything that the driver has to do now."""
+    """The work that the driver has to do now."""
 
     write: Write | None = None
     #: These may be sent at once, before ``write`` is done: the core holds a message back until the ``Written`` event of

@@ -14,8 +14,8 @@ from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.reads import MAX_ROUNDS
 from matchengine.replication.raft.types import SnapshotMeta
 
-#: How many heartbeats to one follower may be in flight.  Several, because one lost call must not look like a lost
-#: leader; not more, because calls to a dead server would pile up.
+#: How many heartbeats to one follower may be in flight.  Several are allowed, so that one lost call does not look like
+#: a failed leader.  The limit keeps calls to a dead server from piling up.
 MAX_HEARTBEATS = 8
 # These are read for every follower after every event; in Python 3.11 an enum member is slower to look up than a global.
 _REPLICATE: Final = Mode.REPLICATE
@@ -42,7 +42,7 @@ def is_due(core: Core, progress: Progress) -> bool:
     # An in-flight request that carries only the commit index needs no fsync and holds nothing back.  Between distant
     # servers one follows every commit, so waiting for it would cost a client's next command a second round trip.
     has_room = progress.inflight_requests < config.max_partial_requests or not progress.has_entries_in_flight
-    # A distant follower's answer would take a whole round trip, so the wait ends with the next tick.
+    # Coalesce only until the next tick, because waiting for a distant follower's response would add a round trip.
     has_waited = core.now > progress.last_append
     if (has_room or has_waited) and not entries_can_wait(core, progress):
         return True
@@ -71,7 +71,7 @@ def _news_is_due(core: Core, progress: Progress) -> bool:
 
 
 def replicate(core: Core, progress: Progress, read_round: int) -> None:
-    """Send what is due: at most a window of appends, or one snapshot; afterwards nothing is due."""
+    """Send the appends that are due, up to the in-flight window, or one snapshot; afterwards ``is_due`` is False."""
     # The loop is bounded by the window, so that no follower state can make the leader spin here.
     for _ in range(core.config.max_inflight_requests):
         if not is_due(core, progress):
@@ -114,7 +114,7 @@ def _send_entries(core: Core, progress: Progress, prev: int, prev_term: int, rea
 
 
 def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
-    """Send the newest snapshot, or ask the state machine for a newer one, for which the follower waits."""
+    """Send the newest snapshot or, if it is too old for this follower, request a newer one and back off."""
     snapshot = core.log.snapshot
     # HashiCorp Raft restores a snapshot even if it is older than what it has applied, which rolls its state back.
     if snapshot is not None and (
@@ -122,7 +122,7 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
     ):
         _send_snapshot(core, progress, snapshot)
     else:
-        core.outbox.wants_snapshot = core.can_snapshot  # each attempt pauses the state machine
+        core.outbox.wants_snapshot = core.can_snapshot  # not after a failure: each attempt pauses the state machine
         progress.fell_behind()  # leaves REPLICATE, which ignores the backoff
         progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
 
@@ -130,10 +130,10 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
 def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) -> bool:
     """Whether waiting for a newer snapshot is futile: snapshots fail, or nothing newer has been committed.
 
-    Commits stop when there is no quorum without this follower, so the older snapshot is sent after all.  That is safe
-    for a native follower: if it rejects every append, it has applied nothing beyond the snapshot.  A HashiCorp Raft
-    follower may be rolled back, but then reapplies the later entries; without the snapshot it would be stuck, and
-    perhaps the cluster too.
+    Commits can stop for good if there is no quorum without this follower.  In either case the older snapshot is sent
+    after all.  That is safe for a native follower: if it rejects every append, it has applied nothing beyond the
+    snapshot.  A HashiCorp Raft follower may be rolled back, but then reapplies the later entries; without the snapshot
+    it would be stuck, and perhaps the cluster too.
     """
     is_last = not core.can_snapshot or core.log.commit <= snapshot.index
     return is_last and progress.failures >= _ATTEMPTS_BEFORE_OLDER_SNAPSHOT
@@ -180,7 +180,7 @@ def mark_spares(voters: list[Progress], needed: int) -> None:
 
 
 def ask_for_confirmation(core: Core, voters: list[Progress], needed: int, read_round: int) -> None:
-    """Send a heartbeat to the ``needed`` voters that have confirmed the latest rounds, and soon to the others.
+    """Send a heartbeat now to the ``needed`` voters with the newest confirmed rounds, and soon to the others.
 
     If a chosen voter is slow or silent, another voter's deferred heartbeat confirms the round, and that voter is chosen
     next time.

@@ -46,7 +46,7 @@ def follow_sender(core: Core, received: Received, request: AppendEntries | Insta
         core.contradict(received.token, f"{core.id} is the leader of term {core.term} itself")
         return False
     if request.term == core.term and contradicts_leader(core, received):
-        # The sender may be of another cluster: one that was bootstrapped again has the same terms and first entries.
+        # The sender may belong to another cluster: a second bootstrap can produce the same terms and first entries.
         core.contradict(received.token, f"{core.leader_of_term} is the leader of term {core.term}")
         return False
     # A candidate steps down even in its own term, because the sender has won the election (section 5.2).
@@ -72,7 +72,7 @@ def _refuse_deposed(core: Core, received: Received, request: AppendEntries | Ins
 # HashiCorp Raft announces its id in every header since 1.3.7.  Older servers announce only their address, in the field
 # ``leader`` or ``candidate`` of the request, and nothing at all in TimeoutNow.
 
-#: Marks an address that stands for an id.  No id that a peer announces contains it.
+#: The prefix that marks an address used in place of an id.  Announced ids never contain this character.
 _NO_ID: Final = "\0"
 
 
@@ -94,7 +94,7 @@ def identified(core: Core, received: Received) -> Received:
 
 def ballot_name(received: Received) -> ServerId:
     """The name under which a vote for the sender is recorded; an address in place of an id is marked."""
-    # Otherwise a server whose id equals that address could be given the vote of the same term a second time.
+    # Otherwise a server whose id equals that address could get a second vote in the same term.
     if received.is_nameless and received.sender == received.sender_address:
         return _NO_ID + received.sender
     return received.sender

@@ -61,7 +61,7 @@ def _may_disturb(core: Core, candidate: ServerId, request: Ballot, *, override: 
 
 def _deserves_vote(core: Core, candidate: ServerId, request: Ballot) -> bool:
     """Whether the candidate is a voter as far as we can know, and its log as up to date as ours (section 5.4.1)."""
-    # A server without a configuration has just joined and cannot judge; its vote is needed all the same.
+    # A server without a configuration has just joined and cannot tell who is a voter, but its vote is still needed.
     is_voter = not core.membership.latest.servers or candidate in core.membership.voters
     return (is_voter or _may_know_better(core, request)) and core.log.is_up_to_date(
         request.last_log_index, request.last_log_term
@@ -71,7 +71,8 @@ def _deserves_vote(core: Core, candidate: ServerId, request: Ballot) -> bool:
 def _may_know_better(core: Core, request: Ballot) -> bool:
     """Whether the candidate's log is newer than ours, and so may hold a configuration in which it is a voter.
 
-    HashiCorp Raft refuses these candidates as well.  That can leave a cluster without any server that is able to win.
-    In the thesis (section 4.1), a voter does not consult its own configuration at all.
+    HashiCorp Raft refuses such a candidate if its own configuration does not list the candidate as a voter.  That can
+    leave a cluster without any server that is able to win.  In the thesis (section 4.1), a voter does not consult its
+    own configuration at all.
     """
     return (request.last_log_term, request.last_log_index) > (core.log.last_term, core.log.last_index)

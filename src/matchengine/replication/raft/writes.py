@@ -47,11 +47,11 @@ class Writes:
 
     def __init__(self, log: RaftLog) -> None:
         self._log = log
-        #: Number of the write that is being gathered.
+        #: The number of the current write, which is still accumulating changes.
         self.current = 1
         self._pending: deque[_Pending] = deque()
         self._finished_at = 0
-        #: The last entry that the disk has been given.
+        #: The index of the last entry that was handed to the disk.
         self._handed_upto: Index = log.last_index
         self._hard_state: HardState | None = None
         #: The numbers of the writes that hold the latest change of term or vote, and of the term alone; 0 once durable.
@@ -65,7 +65,7 @@ class Writes:
     # --- gathering -------------------------------------------------------------------------
 
     def save(self, hard_state: HardState, *, new_term: bool) -> None:
-        """Term or vote changed."""
+        """Add a changed term or vote to the current write."""
         self._hard_state = hard_state
         self._hard_number = self.current
         if new_term:
@@ -108,7 +108,7 @@ class Writes:
         )
 
     def take(self, now: int) -> Write | None:
-        """The current write, which becomes pending; None if there is nothing to write."""
+        """Hand out the current write, which becomes pending; returns None if there is nothing to write."""
         if not self.is_due:
             return None
         log = self._log
@@ -137,15 +137,15 @@ class Writes:
             self._term_number = 0
 
     def number_of_vote(self) -> int:
-        """The write that makes term and vote durable; 0 if they are."""
+        """The number of the write that makes term and vote durable; 0 if they are durable already."""
         return self._hard_number
 
     def number_of_term(self) -> int:
-        """The write that makes the term durable; 0 if it is."""
+        """The number of the write that makes the term durable; 0 if it is durable already."""
         return self._term_number
 
     def number_of_entry(self, index: Index) -> int:
-        """The write that makes the log up to ``index`` durable; 0 if it is."""
+        """The number of the write that makes the log up to ``index`` durable; 0 if it is durable already."""
         if index <= self._log.durable:
             return 0
         for pending in self._pending:
