@@ -44,7 +44,8 @@ class ConnectionCheck:
         self._on_replaced = on_replaced
         self._is_doubted = False
         self._is_closed = False
-        #: Whether a call has been answered during this check.  On a slow link, the probe waits behind such calls.
+        #: Whether any call has been answered during this check.  On a slow link, the probe may be queued behind such
+        #: calls.
         self._has_served = False
         self._task: asyncio.Task[None] | None = None
         self._waits: set[asyncio.Timeout] = set()
@@ -100,7 +101,7 @@ class ConnectionCheck:
             probe.cancel()
 
     async def _dial_beside(self, old_probe: asyncio.Task[bool]) -> bool:
-        """Probe a new connection while ``old_probe`` has no response; returns as :meth:`_check`."""
+        """Probe a new connection while ``old_probe`` has no response; returns like :meth:`_check`."""
         spare = self._channel.make()
         new_probe = asyncio.create_task(_is_answered(spare))
         try:

@@ -35,7 +35,7 @@ _RECONNECT: Final = (
     # Despite its name, this is how long one attempt to connect may take.  The handshakes need several round trips.
     ("grpc.min_reconnect_backoff_ms", int(1000 * HANDSHAKE_S)),
     ("grpc.dns_min_time_between_resolutions_ms", 1000),
-    # Channels to one address otherwise share one connection, and with it one back-off.
+    # Otherwise channels to the same address share one connection, and with it one reconnect backoff.
     ("grpc.use_local_subchannel_pool", 1),
 )
 #: Drop a connection when sent data stays unacknowledged for 5 s.  Otherwise, after an outage of minutes, TCP would wait
@@ -124,7 +124,7 @@ def _renewed_channel(address: str, options: _Options, tls: TlsDirectory | None, 
 
 def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
     """A channel to ``address``.  With ``tls``, the server's certificate must be for ``host``, whatever the address."""
-    # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
+    # An HTTP proxy from the environment is meant for web traffic, but gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
         return guarded(lambda: plain_insecure_channel(address, options=options))

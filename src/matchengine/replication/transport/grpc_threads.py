@@ -3,8 +3,8 @@
 All channels and servers of ``grpc.aio`` in a process share one thread, the poller, which lives as long as any of them.
 After a fork, gRPC starts its other threads again in the child, but not the poller.
 
-Rules of this file.  gRPC's settings belong to the program, and nothing happens before the first channel or server of
-this package is made.  Whatever would wait for a poller that cannot run raises RefusedError instead.
+Rules of this file. gRPC's settings belong to the program, and nothing happens before the first channel or server of
+this package is made.  Any operation that would wait for a poller that cannot run raises RefusedError instead.
 
 gRPC has no public way to find, stop or restart the poller.  So three functions go beyond public interfaces, and each
 says why: ``_protect_poller_stack``, ``_refuse_new_endpoints`` and ``_has_lost_poller``.
@@ -67,9 +67,10 @@ class _Endpoints:
     def _protect_poller_stack(self) -> None:
         """Keep the child's threads off the poller's stack, by raising the default size of stacks by one page.
 
-        In the child, gRPC fails the calls in flight, and wakes the poller through a record on that stack.  If a new
-        thread has reused the stack, the child crashes, even if it never uses gRPC.  ``threading.stack_size`` does not
-        reach gRPC's own threads, and without gRPC's fork handlers the child's synchronous calls hang.
+        In the child, gRPC fails the calls in flight, and wakes the poller through a structure on the poller's stack.
+        If a new thread has reused that stack, the child crashes, even if it never uses gRPC.  A larger default size
+        prevents the reuse.  The public alternatives do not work: ``threading.stack_size`` does not affect gRPC's own
+        threads, and disabling gRPC's fork handlers makes the child's synchronous calls hang.
         """
         if self._is_poller_new:
             self._is_poller_new = False
@@ -147,13 +148,13 @@ def _has_gevent_patched(module: str) -> bool:
 def _has_lost_poller() -> bool:
     """Whether a fork has left behind a poller that the program's own use of ``grpc.aio`` has started.
 
-    A fork hook cannot tell, because this package may be imported only in the child, and ``threading.enumerate`` omits
-    the parent's threads.  But Python keeps a private set of all thread objects, and a thread object keeps its target
-    function until the function returns.  Should Python or gRPC rename these, the result is False, and nothing is
+    A fork hook cannot detect this, because this package may be imported only in the child, and ``threading.enumerate``
+    omits the parent's threads.  But Python keeps a private set of all thread objects, and a thread object keeps its
+    target function until the function returns.  Should Python or gRPC rename these, the result is False, and nothing is
     refused.
     """
     known = getattr(threading, "_dangling", None)
-    # A copy in one step, because other threads may add to the set.
+    # Copy the set atomically, because other threads may add to it.
     threads = [reference() for reference in list(getattr(known, "data", ()))]
     started = {thread for thread in threads if thread is not None and thread.ident is not None}
     gone = started - set(threading.enumerate())

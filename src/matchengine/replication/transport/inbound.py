@@ -99,7 +99,7 @@ class SnapshotCall(PeerCall):
             self._receiving.cancel()
 
     async def drain(self) -> None:
-        """Read the rest of an unused stream: some senders read the response only after sending everything."""
+        """Discard the rest of the stream, because some senders read the response only after sending everything."""
         if self._receiving is not None and not self._receiving.done():
             return  # answered during a transfer, as when the node stops: only one task may read the stream
         try:

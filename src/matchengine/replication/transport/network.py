@@ -161,7 +161,7 @@ class _Peer:
         self._loop = loop
         bulk = RaftTransportStub(for_cluster(link.bulk, cluster_id))
         self._urgent = RaftTransportStub(for_cluster(link.urgent, cluster_id))
-        # Late answers are useful: the core widens its timeouts by how late they are.
+        # Keep waiting for late responses, because the core measures their delay to widen its timeouts.
         late_s = latest_answer_s(timing)
         heartbeat_s = 2 * timing.heartbeat_timeout_ms / 1000
         self._appender = Appender(bulk, header, self._decode, reachability, late_s, loop)
@@ -271,8 +271,8 @@ class _Peer:
 def _is_too_old(request: Request, error: BaseException) -> bool:
     """Whether the peer does not know pre-votes; HashiCorp's transport has them since 1.6.
 
-    If this counted as silence, no candidate could win a pre-vote while another server is down.  Counting it as a grant
-    can at worst start an election that fails.
+    If this error counted as no response, no candidate could win a pre-vote while another server is down.  Counting it
+    as a grant can at worst start an election that fails.
     """
     if not isinstance(request, RequestPreVote) or not isinstance(error, grpc.aio.AioRpcError):
         return False

@@ -40,7 +40,7 @@ class PeerLink:
             channel.replace(channel.make())
 
     def doubt(self, channel: grpc.aio.Channel) -> None:
-        """A call on ``channel`` has timed out.  Replace its connection if the server answers on a new one."""
+        """After a timeout on ``channel``, replace its connection if that stays silent while a new one works."""
         self._checks[cast("RenewedChannel", channel)].doubt()
 
     async def close(self) -> None:

@@ -82,7 +82,7 @@ class RenewedChannel:
         del self._replaced[channel]
 
     def look_up_again(self) -> None:
-        """Make new calls on a new connection, because this one may lead to the host's former IP address."""
+        """Reconnect with a new DNS lookup, because the current connection may lead to the host's old IP address."""
         if self._may_look_up():
             self.replace(self.make())
 
@@ -91,7 +91,7 @@ class RenewedChannel:
 
     def _method(self, kind: str, *method: Any, **codecs: Any) -> Callable[..., Any]:
         def call(*arguments: Any, **options: Any) -> Any:
-            # gRPC raises this too, but first registers the method in freed memory, which can crash the process.
+            # gRPC raises the same error, but first registers the method in freed memory, which can crash the process.
             if self._is_closed:
                 raise grpc.aio.UsageError("Channel is closed.")
             if self._may_look_up() and self.newest.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:

@@ -116,7 +116,7 @@ class RaftTransportService(RaftTransportServicer):
         return await self._answer(self._take(message, decode, self._identified(context)), context)
 
     async def _read_pipeline(self, context: CallContext, calls: asyncio.Queue[PeerCall | None]) -> None:
-        """Queue a call for each request, in order, and then None; reading ends at a refused request."""
+        """Queue a call for each request, in order, and then None; reading ends at a request that cannot be parsed."""
         identified = self._identified(context)
         try:
             while (message := await context.read()) is not grpc.aio.EOF:

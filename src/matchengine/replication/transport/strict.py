@@ -34,7 +34,7 @@ class _StrictServer:
         self.guard = getattr(server, "guard", None)
 
     def add_generic_rpc_handlers(self, handlers: Any) -> None:
-        """Do nothing: generated code adds every service a second time, by its methods."""
+        """Do nothing: generated code also registers each service method by method, and that form is used instead."""
 
     def add_registered_method_handlers(self, service: str, handlers: Mapping[str, Any]) -> None:
         """Add the service, rejecting malformed unary requests; see ``transport.grpc_endpoints.services_of``."""
