@@ -7,6 +7,7 @@ import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from matchengine.bot_testing.embedded.faults.kinds import RACES, DrillFault, DrillFaultKind
@@ -83,6 +84,55 @@ class _Response(NamedTuple):
     read_s: float
 
 
+@dataclass
+class _StreamFault:
+    """A fault that breaks the bot's streams, once.  It waits for a fill of one of the kinds in ``aim``."""
+
+    fault: DrillFault
+    aim: Collection[str]
+    #: When it broke the streams; 0 while it waits.
+    struck_s: float = 0
+
+
+@dataclass
+class _RequestFault:
+    """A fault that acts on the bot's requests.  A loss waits for a request of one of the kinds in ``aim``, if any."""
+
+    fault: DrillFault
+    aim: Collection[str]
+    #: When the first request that it struck arrived; 0 until then.
+    struck_s: float = 0
+    #: The request whose response it loses.
+    victim: BotRequest | None = None
+    #: When it met its first query of an order; 0 until then.
+    first_query_s: float = 0
+
+    def meet(self, request: BotRequest) -> bool:
+        """Note an arriving request, and return whether the fault applies to it."""
+        fault = self.fault
+        if fault.kind in RACES:
+            return False
+        if fault.kind is DrillFaultKind.UNKNOWN_ORDER and request.is_query:
+            if fault.is_loss and not self.victim:
+                return False
+            self.first_query_s = self.first_query_s or request.arrived_s
+            return request.arrived_s - self.first_query_s < fault.duration_s
+        if fault.is_loss:
+            if self.victim or not self._is_target(request):
+                return False
+            self.victim = request
+        elif fault.kind is DrillFaultKind.UNKNOWN_ORDER:
+            return False
+        elif request.timestamp or fault.kind is not DrillFaultKind.CLOCK_OFFSET:
+            self.struck_s = self.struck_s or request.arrived_s
+        return True
+
+    def _is_target(self, request: BotRequest) -> bool:
+        if self.aim:
+            return (request.is_order or request.is_cancel) and request.kind in self.aim
+        return request.is_cancel if self.fault.kind is DrillFaultKind.LOST_CANCEL else request.is_order
+
+
 class Interference:
     """Passes requests on, except as the present fault demands.
 
@@ -95,21 +145,13 @@ class Interference:
     ) -> None:
         self.traffic = BotTraffic()
         self.connections: set[BotConnection] = set()
-        #: When the present fault has struck first; 0 until then.  For a request, this is its arrival.
-        self.struck_s = 0.0
         self._hold_s = hold_s
         self._fill_target = fill_target
         #: Keeps later requests from overtaking the one that waits for a fill.
         self._entrance = asyncio.Lock()
         self._is_recording = is_recording
-        self._fault: DrillFault | None = None
-        #: A fault of the streams that waits for an event.
-        self._waiting_break: DrillFault | None = None
-        self._aim: Collection[str] = ()
-        #: The request whose answer the present fault loses.
-        self._victim: BotRequest | None = None
-        #: When the present fault has met its first query of an order; 0 until then.
-        self._queried_s = 0.0
+        #: The fault in force, with its progress.
+        self._present: _StreamFault | _RequestFault | None = None
         #: When the bot's last order has arrived.
         self._ordered_s = 0.0
         self._changed = asyncio.Event()
@@ -128,40 +170,41 @@ class Interference:
         With an ``aim``, a loss waits for a request of one of these kinds, and a fault of the streams for such a fill.
         """
         self.end()
-        self._aim = aim
-        if fault.kind in _BREAKS:
-            self._waiting_break = fault
-        else:
-            self._fault = fault
+        self._present = _StreamFault(fault, aim) if fault.kind in _BREAKS else _RequestFault(fault, aim)
         if not aim:
             self.stop_aiming()
 
     def stop_aiming(self) -> None:
         """Let the present fault strike at its first chance."""
-        self._aim = ()
-        if (fault := self._waiting_break) is None:
+        present = self._present
+        if present is None:
             return
-        self._waiting_break = None
-        self.struck_s = time.time()
+        present.aim = ()
+        if isinstance(present, _StreamFault) and not present.struck_s:
+            self._break_streams(present)
+
+    def _break_streams(self, present: _StreamFault) -> None:
+        present.struck_s = time.time()
         self._changed.set()
-        if fault.kind is DrillFaultKind.DROPPED_STREAMS:
+        if present.fault.kind is DrillFaultKind.DROPPED_STREAMS:
             self.cut_all()
         for connection in self.connections:
             if connection.is_socket:
                 connection.fall_silent()
 
     @property
+    def struck_s(self) -> float:
+        """When the present fault first struck; 0 until then.  For a request, this is its arrival."""
+        return self._present.struck_s if self._present else 0
+
+    @property
     def has_victim(self) -> bool:
         """Whether the present fault has chosen the request that it will leave without a response."""
-        return self._victim is not None
+        return isinstance(self._present, _RequestFault) and self._present.victim is not None
 
     def end(self) -> None:
         """Treat requests normally again, and send the events that were held back.  Silent WebSockets stay silent."""
-        self._fault = None
-        self._waiting_break = None
-        self._victim = None
-        self._queried_s = 0
-        self.struck_s = 0
+        self._present = None
         self._changed.set()
 
     @contextmanager
@@ -213,8 +256,9 @@ class Interference:
     async def admit_event(self, event: Mapping[str, object], connection: BotConnection) -> None:
         """Record an event of the user data stream.  While an answer is lost, it waits: it would tell the outcome."""
         fill = fill_in(event, follows_an_order=time.time() < self._ordered_s + UNDER_WAY_S)
-        await self.until(lambda: not self._victim)
-        if self._waiting_break and not connection.closed_s and fill in self._aim:
+        await self.until(lambda: not self.has_victim)
+        is_awaited = isinstance(self._present, _StreamFault) and fill in self._present.aim
+        if is_awaited and not connection.closed_s:
             self.stop_aiming()
         if not connection.closed_s:
             self._note(None, _Response(event, time.time()), fill)
@@ -245,61 +289,47 @@ class Interference:
         try:
             async with self._entrance:
                 await self._race(request, call)
-            match self._meet(request):
-                case DrillFault(kind=DrillFaultKind.RATE_LIMIT) as fault:
-                    await self._limit(request, call, connection, fault.duration_s)
-                case DrillFault(kind=DrillFaultKind.CLOCK_OFFSET) as fault:
-                    await self._lag(request, call, connection, fault.duration_s)
-                case DrillFault(kind=DrillFaultKind.UNKNOWN_ORDER) if request.is_query:
-                    await self._deny(request, call)
-                case DrillFault(is_loss=True) as fault:
-                    await self._lose(request, call, connection, fault)
-                case fault:
-                    await self._pass_on(request, call, connection, fault.duration_s if fault else 0)
+            present = self._present
+            if isinstance(present, _RequestFault) and present.meet(request):
+                await self._disturb(request, call, connection, present)
+            else:
+                await self._pass_on(request, call, connection)
         finally:
             self._changed.set()
 
+    async def _disturb(
+        self, request: BotRequest, call: BotCall, connection: BotConnection, present: _RequestFault
+    ) -> None:
+        if present.struck_s:
+            self._changed.set()
+        fault = present.fault
+        if fault.kind is DrillFaultKind.RATE_LIMIT:
+            await self._limit(request, call, connection, fault.duration_s)
+        elif fault.kind is DrillFaultKind.CLOCK_OFFSET:
+            await self._lag(request, call, connection, fault.duration_s)
+        elif fault.kind is DrillFaultKind.UNKNOWN_ORDER and request.is_query:
+            await self._deny(request, call)
+        elif fault.is_loss:
+            await self._lose(request, call, connection, present)
+        else:
+            await self._pass_on(request, call, connection, fault.duration_s)
+
     async def _race(self, request: BotRequest, call: BotCall) -> None:
         """Fill an order of the request, if the present fault is a race that has not struck yet."""
-        fault = self._fault
-        if fault is None or fault.kind not in RACES or self._fill_target is None:
+        present = self._present
+        if present is None or present.fault.kind not in RACES or self._fill_target is None:
             return
-        if self.struck_s or not request.changes_orders:
+        if present.struck_s or not request.changes_orders:
             return
-        is_partial = fault.kind is DrillFaultKind.PARTIAL_FILL_BEFORE_CANCEL
+        is_partial = present.fault.kind is DrillFaultKind.PARTIAL_FILL_BEFORE_CANCEL
         has_filled = await self._fill_target(request, call.api_key, is_partial=is_partial)
-        if has_filled and self._fault is fault:
-            self.struck_s = request.arrived_s
+        if has_filled and self._present and self._present.fault is present.fault:
+            self._present.struck_s = request.arrived_s
 
     async def finish_race(self) -> None:
         """Wait for a fill that is under way."""
         async with self._entrance:
             pass
-
-    def _meet(self, request: BotRequest) -> DrillFault | None:
-        """The fault for a request that arrives."""
-        if (fault := self._fault) is None or fault.kind in RACES:
-            return None
-        if fault.kind is DrillFaultKind.UNKNOWN_ORDER and request.is_query:
-            if fault.is_loss and not self._victim:
-                return None
-            self._queried_s = self._queried_s or request.arrived_s
-            return fault if request.arrived_s - self._queried_s < fault.duration_s else None
-        if fault.is_loss:
-            if self._victim or not self._is_wanted(request, fault):
-                return None
-            self._victim = request
-        elif fault.kind is DrillFaultKind.UNKNOWN_ORDER:
-            return None
-        elif request.timestamp or fault.kind is not DrillFaultKind.CLOCK_OFFSET:
-            self.struck_s = self.struck_s or request.arrived_s
-            self._changed.set()
-        return fault
-
-    def _is_wanted(self, request: BotRequest, loss: DrillFault) -> bool:
-        if self._aim:
-            return (request.is_order or request.is_cancel) and request.kind in self._aim
-        return request.is_cancel if loss.kind is DrillFaultKind.LOST_CANCEL else request.is_order
 
     async def _limit(self, request: BotRequest, call: BotCall, connection: BotConnection, duration_s: float) -> None:
         left_s = duration_s - (request.arrived_s - self.struck_s)
@@ -330,20 +360,21 @@ class Interference:
                 call.change_time(now_ms())
         await self._deliver(request, call, connection, response)
 
-    async def _lose(self, request: BotRequest, call: BotCall, connection: BotConnection, fault: DrillFault) -> None:
+    async def _lose(
+        self, request: BotRequest, call: BotCall, connection: BotConnection, present: _RequestFault
+    ) -> None:
+        fault = present.fault
         if fault.kind is DrillFaultKind.LOST_REQUEST:
             request.is_dropped = True
         else:
             response = await self._forward(request, call, connection)
             if request.status != 200:
-                if self._victim is request:
-                    self._victim = None  # the next one takes its place
+                present.victim = None  # the next request takes its place
                 await self._deliver(request, call, connection, response)
                 return
         await asyncio.sleep(self._hold_s)
         request.lost_s = connection.closed_s or time.time()
-        if self._victim is request:
-            self.struck_s = request.arrived_s
+        present.struck_s = request.arrived_s
         if fault.has_error:
             code, text, _ = TIMEOUT
             await call.refuse(ApiError(code, text, request.product.timeout_status))
