@@ -9,17 +9,22 @@ import pytest
 from async_waiting import until
 from gateway_orders import new_key, next_numbers, session_of
 from matchengine import DeadlineError, fundings
-from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch
 from matchengine.exchange.grants import pack_traders
+from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
-from matchengine.venue.client import gateway_client
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.client.order_wire import OrderWire
 from matchengine.venue.client.windows import Window
-from matchengine.venue.server import answer_reports, exchange_services, order_entry
+from matchengine.venue.server import exchange_services
+from matchengine.venue.server.answer_reports import AnswerReports
+from matchengine.venue.server.order_entry import REPORTS_PER_SLICE
+from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import ReportRow
 
 BUYER, SELLER = 1, 2
@@ -61,6 +66,34 @@ def together(gateway, requests):
     return asyncio.gather(*(gateway.execute(**each) for each in requests))
 
 
+async def deposit(node, account, asset, amount):
+    async with ExchangeClient(node.served_at) as operator:
+        await operator.fund([fundings.deposit(account, asset, str(amount))])
+
+
+def packed(node, *commands, has_key=False):
+    find = node.machine.inner.engine.find_instrument
+    return pack_commands(commands, find, node.machine.levels.machine, has_key=has_key)
+
+
+def known_listing(node):
+    return pb.KnownListing(level=node.machine.levels.machine, instruments=1)
+
+
+async def response_on_the_wire(gateway, node, channel, *commands):
+    """Send one request in a table, as the gateway would, and return the leader's response undecoded."""
+    batch = pb.SubmitRequest(
+        packed=packed(node, *commands, has_key=True),
+        requests={"sizes": [len(commands)], "deadlines": [NO_DEADLINE]},
+        listing=known_listing(node),
+        full=True,
+        slices=True,
+        **next_numbers(gateway),
+    )
+    (response,) = [each async for each in OrderEntryStub(channel).Stream([batch])]
+    return response
+
+
 def messages(reports):
     """Without their balances, which no response of a gateway needs."""
     found = [each.message() if isinstance(each, ReportRow) else each for each in reports]
@@ -73,9 +106,8 @@ def told(reports):
     return [(each.command, each.account, each.text_id, each.exec_type) for each in reports]
 
 
-async def test_requests_that_are_ready_share_a_batch_and_get_the_reports_of_the_journal(venue, monkeypatch):
+async def test_requests_that_are_ready_share_a_batch_and_get_the_reports_of_the_journal(venue):
     async with venue() as (gateway, node, _), ExchangeReader(node.served_at, account=BUYER) as reader:
-        monkeypatch.delattr(answer_reports.AnswerReports, "add_now")
         before = session_of(gateway).acknowledged
         requests = [request(1, order("s", SELL, 2)), request(2), request(3, order("a"), order("b"))]
         sold, nothing, bought = await together(gateway, requests)
@@ -86,6 +118,13 @@ async def test_requests_that_are_ready_share_a_batch_and_get_the_reports_of_the_
         for report in (*bought, *kept):
             report.command = 0
         assert messages(bought) == messages(kept)
+
+
+async def test_the_leader_passes_the_journals_reports_on_without_translating_them(venue):
+    async with venue() as (gateway, node, channel):
+        response = await response_on_the_wire(gateway, node, channel, order("s", SELL), order("a"))
+        assert response.full_reports.full
+        assert not response.reports
 
 
 @pytest.mark.parametrize("levels", [None, Levels(5, 8)])
@@ -101,13 +140,8 @@ async def test_a_repetition_gets_its_first_reports_and_does_not_disturb_the_othe
         assert node.machine.inner.engine.totals()[1] == 5
 
 
-async def test_a_late_request_does_not_make_the_others_late(venue, monkeypatch):
-    async with venue() as (gateway, node, _):
-        late_ns = gateway._wire.leader_clock.deadline_of(Window.from_now(500 * 10**9), Window.from_now())
-        # The backend in memory stamps entries with their indexes.
-        monkeypatch.setattr(
-            type(node.group.clock), "deadlines_in_log", lambda _, all_ns: [max(each - late_ns, 1) for each in all_ns]
-        )
+async def test_a_late_request_does_not_make_the_others_late(venue):
+    async with venue() as (gateway, _, _):
         windows = {"a": Window.from_now(1000 * 10**9), "b": Window.from_now(-1), "c": None}
         sending = [gateway.execute([order(name)], window, new_key(ord(name))) for name, window in windows.items()]
         first, late, last = await asyncio.gather(*sending, return_exceptions=True)
@@ -123,37 +157,45 @@ async def test_a_rejection_for_funds_has_its_figures(venue):
         assert sell.text == "needs 91 ACME, and 90 ACME is available"
 
 
-async def test_an_answer_in_slices_reaches_each_request_whole(venue, monkeypatch):
-    monkeypatch.setattr(order_entry, "REPORTS_PER_SLICE", 3)
-    async with venue() as (gateway, _, _):
-        selling = request(1, *(order(f"s{number}", SELL) for number in range(7)))
-        answers = await together(gateway, [selling, request(2, order("a", BUY, 7)), request(3, order("b"))])
-        assert [len(reports) for reports in answers] == [7, 8, 1]
-        assert [each.cum_qty for each in answers[1]] == list("01234567")
+async def test_an_answer_in_slices_reaches_each_request_whole(venue):
+    async with venue() as (gateway, node, _):
+        # A buy that fills all these offers has more reports than one slice holds.
+        offers = REPORTS_PER_SLICE
+        await deposit(node, SELLER, "ACME", offers)
+        await deposit(node, BUYER, "USD", offers * 10)
+        async with ExchangeClient(node.served_at, account=SELLER) as seller:
+            await seller.send([order(f"s{number}", SELL) for number in range(offers - 1)])
+        requests = [request(1, order("s", SELL)), request(2, order("a", BUY, offers)), request(3, order("b"))]
+        before, sweep, after = await together(gateway, requests)
+        assert told(before) == [(0, SELLER, "s", "0")]
+        assert [int(each.cum_qty) for each in sweep] == list(range(offers + 1))
+        assert told(after) == [(0, BUYER, "b", "0")]
 
 
-async def test_a_slice_that_comes_again_after_a_failover_loses_its_known_reports(venue, monkeypatch):
-    responses = []
-    take = OrderWire.answer
-    async with venue() as (gateway, _, _):
-        monkeypatch.setattr(
-            OrderWire, "answer", lambda wire, response: responses.append(response) or take(wire, response)
-        )
-        await gateway.execute(**request(1, order("a"), order("bb"), order("ccc")))
+async def test_a_slice_that_comes_again_after_a_failover_loses_its_known_reports(venue):
+    async with venue() as (gateway, node, channel):
+        response = await response_on_the_wire(gateway, node, channel, order("a"), order("bb"), order("ccc"))
     wire = OrderWire()
-    assert wire.size(responses[0]) == 3
-    rest = wire.rest(responses[0], 2)
+    assert wire.size(response) == 3
+    rest = wire.rest(response, 2)
     assert (wire.size(rest), b"ccc" in rest.full_reports.full) == (1, True)
 
 
-async def test_a_caller_gets_no_full_report_of_an_account_that_it_may_not_read(venue, monkeypatch):
-    async with venue() as (gateway, node, _):
-        node.machine.inner.engine.grants._ranges["t"] = [(BUYER, BUYER)]
-        monkeypatch.setattr(answer_reports, "CALLER", type("Caller", (), {"get": lambda: "trader t"}))
-        monkeypatch.setattr(GatewayClient, "_completed", lambda _, reports, _request: asyncio.sleep(0, reports))
-        selling = order("b", SELL)
+async def test_a_caller_gets_no_full_report_of_an_account_that_it_may_not_read(venue):
+    async with venue() as (gateway, node, channel), ExchangeClient(node.served_at) as operator:
+        await operator.grant("t", [(BUYER, BUYER)])
+        # A batch that a client packs itself has numbers as ids.
+        buying, selling = order(""), order("", SELL)
+        buying.new_order.cl_ord_id = selling.new_order.cl_ord_id = 1
         selling.new_order.price = "11.00"
-        (own,), (other,) = await together(gateway, [request(1, order("a")), request(2, selling)])
+        batch = pb.SubmitRequest(packed=packed(node, buying, selling), **next_numbers(gateway))
+        executed = await OrderEntryStub(channel).Submit(batch)
+        exchange = node.machine.inner
+        reports = AnswerReports(exchange.engine, exchange.journal, executed.index, executed.place, is_full=True)
+        response = pb.SubmitResponse()
+        CALLER.set("trader t")
+        await reports.add_packed(response, executed.packed[ANSWER_HEADER_BYTES:])
+        own, other = response.reports
         assert (own.order_qty, len(own.balances)) == ("1", 1)
         assert (other.order_qty, len(other.balances)) == ("", 0)
 
@@ -179,21 +221,25 @@ ONE = {"sizes": [0], "deadlines": [1]}
 )
 async def test_a_table_that_does_not_fit_its_batch_is_refused(venue, failing, fields, named):
     async with venue() as (gateway, node, channel):
-        listing = pb.KnownListing(level=node.machine.levels.machine, instruments=1)
-        numbers = next_numbers(gateway) | {"listing": listing}
+        numbers = next_numbers(gateway) | {"listing": known_listing(node)}
         submitting = OrderEntryStub(channel).Submit(pb.SubmitRequest(**{"packed": NOTHING} | numbers | fields))
         assert named in (await failing(submitting, grpc.StatusCode.INVALID_ARGUMENT))[0]
 
 
-async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated(venue, monkeypatch):
+async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated(venue):
     async with venue() as (gateway, node, _), ExchangeClient(node.served_at) as operator:
         await operator.add_instrument("NEW", "1", "1")
+        # No two of these requests fit into one batch.
+        size = MAX_GATHERED // 2 + 1
+        await deposit(node, BUYER, "USD", 3 * size * 10)
+        first, second, third = (
+            request(number, *(order(f"o{number}-{each}") for each in range(size))) for number in (1, 2, 3)
+        )
         node.engine.hold = True
-        # Each request fills a batch.  Two are in flight, and the third request waits for their responses.
-        monkeypatch.setattr(gateway_client, "MAX_GATHERED", 2)
-        sending = [gateway.execute(**request(number, order(f"o{number}"))) for number in (1, 2)]
+        # Two batches are in flight, and the third request waits for their responses.
+        sending = [gateway.execute(**first), gateway.execute(**second)]
         await until(lambda: session_of(gateway).in_flight == 2)
-        sending.append(gateway.execute(**request(3, order("o3"))))
+        sending.append(gateway.execute(**third))
         node.engine.hold = False
         node.engine.release()
-        assert [reports[0].order_id for reports in await asyncio.gather(*sending)] == [1, 2, 3]
+        assert [reports[0].order_id for reports in await asyncio.gather(*sending)] == [1, size + 1, 2 * size + 1]
