@@ -210,7 +210,7 @@ class Guard:
             roles = " or ".join(each.name.lower() for each in needed)
             text = f"{method.removeprefix('/')} needs the role {roles}; {who}"
             await call.context.abort(grpc.StatusCode.PERMISSION_DENIED, text, failure_metadata(FailureReason.REFUSED))
-        # Each call is served by a task of its own, so this holds for that call, and for the tasks that it starts.
+        # Each call is served by a task of its own, so only this call and the tasks that it starts see the value.
         CALLER.set(str(found))
 
     async def _count(self, call: _Call) -> None:

@@ -225,7 +225,7 @@ class Subscriptions:
         self._client_limit = client_limit
         self._limit = limit
         self._counts: Counter[str] = Counter()
-        #: How many are open.
+        #: The number of open subscriptions of all clients.
         self.count = 0
 
     @contextmanager
@@ -290,7 +290,10 @@ class Turn:
 
     @asynccontextmanager
     async def taken(self, client: str) -> AsyncIterator[None]:
-        """Wait until the client's earlier work has ended and its budget allows more; BusyError if that takes long."""
+        """Wait until the client's earlier work has ended and its budget allows more.
+
+        Raises BusyError if the wait for the budget would exceed ``MAX_PAUSE_DELAY_S``.
+        """
         async with self._lock:
             wait_s = self._due_s - time.monotonic() - PAUSE_BURST_S / PAUSE_SHARE
             if wait_s > MAX_PAUSE_DELAY_S:

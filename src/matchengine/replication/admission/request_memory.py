@@ -3,9 +3,9 @@
 A request stays in memory until it is answered, so clients that send faster than the cluster commits could exhaust the
 node's memory.  Two counters prevent that:
 
-- *Held* bytes are all requests that were read and not answered.  The node refuses a request that exceeds this limit.
-- *Started* bytes are the held requests of one client that are being served.  At this limit a stream stops reading
-  until there is room (backpressure), and a unary call is refused.
+- *Held* bytes are all requests that were read and not answered.  A request is refused if the node has no room for it.
+- *Started* bytes are the held requests of one client that are being served.  At the client's limit a stream stops
+  reading until there is room (backpressure), and a unary call is refused.
 
 For each request, call these methods of :class:`RequestMemory`, always with the same size:
 

@@ -190,7 +190,7 @@ class ClientSession(Generic[C, A]):
         self._opening = Opening(self._open)
         #: Resolved once the current attempt to open has a stream to the leader.
         self._opened: asyncio.Future[None] | None = None
-        #: Whether the session is established, and opening only has to learn the cluster's identity and members.
+        #: Whether the session is established, and opening only has to query the leader and run ``before_commands``.
         self._is_meeting = False
         self._has_had_calls = False
         self._is_closed = False

@@ -40,7 +40,7 @@ def is_due(core: Core, progress: Progress) -> bool:
         return _news_is_due(core, progress)
     # Coalesce small appends while others are in flight: entries that arrive meanwhile share one request and one fsync.
     # An in-flight request that carries only the commit index needs no fsync and holds nothing back.  Between distant
-    # servers one follows every commit, so waiting for it would cost a client's next command a second round trip.
+    # servers every commit sends such a request, and waiting for it would cost the next command a second round trip.
     has_room = progress.inflight_requests < config.max_partial_requests or not progress.has_entries_in_flight
     # Coalesce only until the next tick, because waiting for a distant follower's response would add a round trip.
     has_waited = core.now > progress.last_append

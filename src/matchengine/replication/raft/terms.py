@@ -2,7 +2,7 @@
 
     message                            its term is below ours            its term is above ours
     AppendEntries, InstallSnapshot     refused; the answer has our term  entered, as a follower of the sender
-    RequestVote                        refused; the answer has our term  entered, if the candidate may disturb us
+    RequestVote                        refused; the answer has our term  entered, unless ``voting`` ignores the sender
     RequestPreVote                     refused; the answer has our term  not entered: it only asks about that term
     TimeoutNow                         (has none)                        (has none)
     any response                       ignored                           entered, as a follower; the leader is unknown

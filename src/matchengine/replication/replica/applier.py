@@ -335,7 +335,7 @@ class Applier:
         if self.restoring or self._capturing or self._examiners:
             return True
         # Keeper jobs queue behind a snapshot's write, which may take seconds, so there is no backpressure during that
-        # write.  The backlog stays bounded, because no snapshot begins while the keeper is overfull.
+        # write.  This lasts for one snapshot at most, because none begins while the keeper is overfull.
         return self._keeper.is_overfull and not self._persisting
 
     # --- reading ---------------------------------------------------------------------------
@@ -521,7 +521,7 @@ class Applier:
                 self._answer_asked(meta)
             self._report_applied((), ())
             self._ask_for_more()
-            self._snapshot_if_due()  # may have been requested during the restore
+            self._snapshot_if_due()  # a snapshot may have been requested during the restore
 
         self._worker.run(restore, restored)
 

@@ -51,7 +51,7 @@ def compare_clocks(
 ) -> Comparison | None:
     """The cluster's time is the median of the voters' clocks; None unless a majority of the voters has answered.
 
-    ``answers`` has None for a voter that cannot report its time.  ``log_base_ns`` is the latest timestamp in the log,
+    ``answers`` has None for a voter that cannot report its time.  ``log_base_ns`` is the highest timestamp in the log,
     minus the monotonic clock.
     """
     # Requiring a quorum costs no availability, because a leader needs one anyway.  Without it, an isolated node would

@@ -6,9 +6,9 @@ payload begins as follows, ahead of any idempotency key::
     i64 the deadline, in nanoseconds since the epoch
 
 Rules of this file.  A command is late if its entry's timestamp is after its deadline.  The entry's own timestamp is
-used, not the session table's time, which never goes back: one timestamp from a fast clock would make every later
-command late.  A late command consumes its sequence number, but not its idempotency key.  Deadline and key belong to the
-command, so each command in an entry has its own.
+used, not the session table's time, which only a repair sets back: one timestamp from a fast clock would make every
+later command late.  A late command consumes its sequence number, but not its idempotency key.  Deadline and key belong
+to the command, so each command in an entry has its own.
 """
 
 from __future__ import annotations

@@ -147,7 +147,8 @@ def command_envelope(session_id: int, sequence: int, acknowledged: int, payload:
 def compressed_envelope(command: SessionCommand) -> bytes:
     """The entry that carries one command, compressed if that saves an eighth; from library level 3 on."""
     if len(command.payload) > MAX_COMMAND_BYTES:
-        return command.envelope()  # too large, so let the backend refuse it; no node would decompress it
+        # Let the backend refuse it.  Compressed, it might fit into an entry, but no node would decompress it.
+        return command.envelope()
     block = compress(command.payload)
     if len(block) > len(command.payload) * 7 // 8:
         return command.envelope()

@@ -51,7 +51,8 @@ KEYED: Final = 1 << 63
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
 #: What a key adds to the size of its command.
 KEY_SIZE: Final = _KEY.size
-#: How long keys are kept.  The web gateway accepts a signature for 61 s, and sends its commands within another 8 s.
+#: How long a key is kept, unless the memory limit evicts it sooner.  The web gateway accepts a signature for 61 s, and
+#: sends its commands within another 8 s.
 KEPT_NS: Final = 90 * 10**9
 #: A request's time is capped at this far ahead of the log's time.  Otherwise, evicting one key from a wrong clock would
 #: move ``forgotten_ns`` into the future, and all requests would be refused.
@@ -151,7 +152,7 @@ class FirstAnswers:
     def __init__(self, limits: SessionLimits, divisible: Divisible | None = None) -> None:
         self.forgotten_ns = 0
         self.divisible = divisible
-        #: The oldest first.
+        #: The cached answers, oldest first.
         self.in_order: deque[KeptAnswer] = deque()
         self._by_name: dict[bytes, KeptAnswer] = {}
         self.limits = limits

@@ -164,7 +164,7 @@ class SessionMachine:
 
     @property
     def time(self) -> int:
-        """The latest entry timestamp since the last time repair, in ns since the epoch; equal on all replicas."""
+        """The highest entry timestamp since the last time repair, in ns since the epoch; equal on all replicas."""
         return self._table.now
 
     @property

@@ -108,7 +108,7 @@ class Session:
 
 
 class SessionTable:
-    """All open sessions.  ``now`` is the latest timestamp seen in the log, in nanoseconds."""
+    """All open sessions.  ``now`` is the highest entry timestamp since the last time repair, in nanoseconds."""
 
     def __init__(self, limits: SessionLimits) -> None:
         self.limits = limits

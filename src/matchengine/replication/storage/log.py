@@ -1,4 +1,4 @@
-"""The write-ahead log on disk: a directory of segments, with one frame and one ``fdatasync`` per sync.
+"""The write-ahead log on disk: a directory of segments, usually with one frame and one ``fdatasync`` per sync.
 
 Appended entries stay in memory until :meth:`SegmentedLog.sync` writes them as one frame, or as several if they exceed
 ``FRAME_BODY_BYTES``.  Each frame is synced before the next is written.  So at most one frame is not durable, and a
@@ -172,7 +172,7 @@ class SegmentedLog:
         self._pending.extend(entries)
 
     def sync(self) -> None:
-        """Make the appended entries durable, with one ``fdatasync``; does nothing without any."""
+        """Make the appended entries durable, with one ``fdatasync`` per frame; does nothing if there are none."""
         with self._fuse.guard(f"writing the log in {self._directory}"):
             for batch in _batches(self._pending, self._frame_bytes):
                 self._write(batch)

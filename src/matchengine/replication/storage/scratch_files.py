@@ -21,7 +21,7 @@ class _UnsyncedFiles(OsFileSystem):
 
 
 class UntouchedFiles(_UnsyncedFiles):
-    """A read-only view of the real file system, which ignores the renames and removals of a reader's cleanup."""
+    """The real file system for a reader: it refuses to create files, and ignores a cleanup's renames and removals."""
 
     def create(self, path: Path) -> int:
         """Raise OSError."""

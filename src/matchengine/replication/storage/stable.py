@@ -27,7 +27,7 @@ _REMEDY = f"do not delete it, the node could vote twice: {REJOIN}"
 class StableFile:
     """Term and vote in the file ``path``.
 
-    With ``must_exist``, a missing file is reported as data loss instead of being taken for a new node's.
+    With ``must_exist``, a missing file is reported as data loss; otherwise it means that the node is new.
     """
 
     def __init__(self, fs: FileSystem, path: Path, fuse: Fuse, *, must_exist: bool = False) -> None:
