@@ -1,7 +1,7 @@
 """Validates one column of a replay, and converts it to the engine's integers.
 
-Checking a large table cell by cell in Python would be slow, but a column must accept exactly the values that a single
-call accepts.
+Checking a large table cell by cell in Python would be slow, but a cell must be checked by the same rules as the
+argument of a single call.
 
 Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
 parser of a single argument, once per distinct value where the column is dictionary-encoded, so the accepted values and

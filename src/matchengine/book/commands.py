@@ -1,7 +1,7 @@
 """Turns the keywords of orders and rules into the engine's command records.
 
-Each value is validated here.  Whether the values make a valid order together is left to the engine, so that those rules
-exist only once.
+Each value is validated here, and keywords that exclude each other are refused.  All other rules for a valid order are
+left to the engine, so that they exist only once.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ _POSITION_AT: Final = 4
 
 
 def counts_of(scale: Scale, values: list[Any]) -> list[int]:
-    """Convert values to ticks or lots.  The caller must recheck each value that gives 0, as every invalid one does."""
+    """Convert values to ticks or lots.  If any is invalid, all results are 0, and the caller checks them one by one."""
     with suppress(TypeError, ValueError):
         return [scale.count(scale.name, value) for value in values]
     return [0] * len(values)

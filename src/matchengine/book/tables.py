@@ -1,6 +1,6 @@
 """Finds the columns of a replay in a table and in keyword arguments.
 
-A misspelt or unsupported column that was silently dropped would replay other orders than the caller meant.
+If a misspelt or unsupported column were silently dropped, the replay would not execute the orders that were meant.
 
 Rules of this file.  A column that might change the meaning of a row is either read or refused, unless the caller lists
 it in ``ignore``.  Column names are matched in the same way as the headers of a CSV file.

@@ -237,10 +237,10 @@ class Books(OpenOrders, Protocol):
         """How many accounts count towards MAX_ACCOUNTS."""
 
     def has_room_for(self, account: int) -> bool:
-        """Whether the account is already registered, or could be without exceeding MAX_ACCOUNTS."""
+        """Whether the account is, or can become, one of the first MAX_ACCOUNTS accounts, which alone may trade."""
 
     def has_room_for_all(self, accounts: set[int]) -> bool:
-        """Whether all of these accounts could be registered without exceeding MAX_ACCOUNTS."""
+        """Whether the new accounts among these could all be registered without exceeding MAX_ACCOUNTS."""
 
     def unbook(
         self,

@@ -205,7 +205,7 @@ def _open_order(order_id: int, books: Books) -> FullReport | None:
 
 
 def _held_asset(order: FullReport, books: Books) -> int | None:
-    """The asset that an open order's hold locks; None for a market buy that waits for an auction."""
+    """The asset that an open order's hold locks; None without assets, or for a market buy that waits for an auction."""
     if (assets := books.assets(order.instrument)) is None:
         return None
     if order.side == Side.SELL:

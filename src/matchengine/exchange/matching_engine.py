@@ -132,7 +132,7 @@ class MatchingEngine(EngineQueries):
     def _new_books(self, level: int) -> Books:
         if self._has_kernel and level >= levels.KERNEL_LEVEL:
             return compiled.Kernel(level, self._seed, self._is_recorded)
-        # Imported late: most programs never use the reference book, and it would add a tenth to the import time.
+        # Most programs never use the reference book, and it would add a tenth to the time that importing a book takes.
         from matchengine.exchange.reference.books import ReferenceBooks  # noqa: PLC0415
 
         return ReferenceBooks(level, self._seed, self._is_recorded)

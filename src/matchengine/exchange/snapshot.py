@@ -51,8 +51,8 @@
     futures    = see :mod:`matchengine.exchange.futures.snapshot`; from format 11 on
 
 An order's key is its price, or the stop price of an untriggered stop, and is negated for bids and for sell stops.  A
-negative ``cum`` marks an order that has a terms record; its executed quantity is -1 - ``cum``.  If a stop's price was
-reached in a call phase (from level 4 on), it has the key that triggers first, and ``hidden`` holds its stop price.
+negative ``cum`` marks an order that has a terms record; its executed quantity is -1 - ``cum``.  A stop that was
+reached but not yet triggered (from level 4 on) has the key that triggers first, and ``hidden`` holds its stop price.
 A take-profit order has the key of a stop on the other side.  Trailing stops that are not active yet come after the
 other stops, beginning with those that wait for a falling price.  Their key is the activation price, negated if they
 wait for a falling price, and ``hidden`` holds the trailing distance.

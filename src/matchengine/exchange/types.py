@@ -284,7 +284,8 @@ class Rule(IntEnum):
     HIGH_PRICE = 3
     MIN_QUANTITY = 4
     MAX_QUANTITY = 5
-    #: Bounds on an order's notional.  Below level 6, they apply only to orders with a limit price.
+    #: Bounds on an order's notional.  The minimum applies only to orders with a limit price, and so does the maximum
+    #: below level 6.
     MIN_AMOUNT = 6
     MAX_AMOUNT = 7
     #: How far beyond the best price a market order may trade.

@@ -148,7 +148,7 @@ class ReferenceBooks:
                 book.set_statistics(time, book.statistics(time, before))
                 book.plan_day(time, level)
         # How much of an open order's history a node knows depends on when it last restored a snapshot.  Snapshots store
-        # the history from this level on, so all nodes first drop to what each of them knows.
+        # the history from this level on, so every node first forgets the details that another node may lack.
         if levels.RECORDED_ORDERS in begun:
             for order in state.orders.values():
                 loading.forget_history(state, order, time)

@@ -247,7 +247,7 @@ class CommandFlow:
             order.peg_offset = given.peg_offset
 
     def _limit_in_time(self, command: DecodedCommand, book: OrderBook, order: Order) -> None:
-        """Give a new order what follows from its time in force.  A market order is for the next auction anyway."""
+        """Apply a new order's time in force.  A market order joins the next auction without an auction flag."""
         level = self._state.level
         time_in_force = command.time_in_force
         order.is_immediate = time_in_force == TimeInForce.IOC
@@ -456,7 +456,7 @@ class CommandFlow:
             state.hold(order)
         self._reports.order(order, ExecType.REPLACED, order.status, named=named)
         matching.lower_oco_leg(order)
-        # An order that keeps its priority is no more aggressive than before, so it need not be matched again.
+        # An order that keeps its priority has its old price, or is an untriggered stop, so it cannot trade now.
         if not keeps_place:
             yield from self._take(command, book, order)
 

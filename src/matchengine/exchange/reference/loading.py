@@ -1,7 +1,7 @@
 """Restore the state from a snapshot.
 
 A damaged snapshot must not produce a book that trades differently from the other replicas.  The reader validates
-everything except the orders.  This module validates the orders, and raises ValueError for an impossible one.
+everything except client ids and orders.  Those are validated as they are loaded here; an invalid one raises ValueError.
 """
 
 from __future__ import annotations

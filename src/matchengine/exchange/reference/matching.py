@@ -154,7 +154,7 @@ class Matching:
             self.cancel(leg, Reason.PARTNER_DONE)
 
     def unlink(self, order: Order) -> Order | None:
-        """Dissolve an order's OCO pair; returns the other leg, if any, which the caller must cancel."""
+        """Dissolve an order's OCO pair, and release the other leg's hold; returns that leg, if there is one."""
         if not order.oco_leg:
             return None
         leg = self._state.orders[order.oco_leg]
@@ -298,7 +298,7 @@ class Matching:
         if takes_part or self._state.level < levels.CANCELLING_BANDS:
             self.set_phase(book, Phase.VOLATILITY_AUCTION)
             return NO_REASON
-        # A pegged order is not cancelled: it rests at a price that does not cross the other side.
+        # A floating peg is not cancelled: it rests at a price that does not cross the other side.
         return NO_REASON if taker.peg else Reason.BEYOND_BAND
 
     def set_phase(self, book: OrderBook, phase: Phase) -> None:

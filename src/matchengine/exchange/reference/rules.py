@@ -161,7 +161,10 @@ class Rules:
     # --- prices and quantities -------------------------------------------------------------
 
     def add_step(self, start: int, step: int) -> bool:
-        """Append a range to the tick table, or clear the table if both arguments are 0; False for an invalid range."""
+        """Append a range to the tick table, or clear the table if both arguments are 0.
+
+        Returns False, and changes nothing, if the range is invalid or the table is full.
+        """
         if not step and not start:
             self.steps = []
             return True

@@ -29,8 +29,8 @@ class OrderRecord(msgspec.Struct, frozen=True, gc=False):
     key: int
     #: For an iceberg in the book, only the part that it shows.
     leaves: int
-    #: The filled quantity, stored as ``-1 - cum`` if the order has a :class:`TermsRecord`, so that 0 can be negative
-    #: too.
+    #: The filled quantity, or ``-1 - cum`` if the order has a :class:`TermsRecord`.  The sign marks such an order, and
+    #: the -1 makes the value negative even without a fill.
     cum: int
     flags: int = 0
     fee_rounding: int = PER_LOT
