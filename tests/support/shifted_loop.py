@@ -22,6 +22,16 @@ class ShiftedLoop(GrpcLoop):
         for _ in range(5):
             await asyncio.sleep(0)
 
+    async def runs(self, work, step_s=0.1):
+        """Let time pass in steps until ``work`` has ended, and return its result."""
+        task = asyncio.ensure_future(work)
+        for _ in range(1000):
+            if task.done():
+                return task.result()
+            await self.passes(step_s)
+        task.cancel()
+        raise AssertionError(f"the work has not ended within {1000 * step_s:g} s")
+
     async def takes(self, seconds):
         """For a stand-in: returns when the test has let this much time pass."""
         has_passed = asyncio.Event()

@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
+from itertools import product
 
 import pytest
 
 from matchengine import sync
-from matchengine.errors import NotSentError, RefusedError, SessionExpiredError, StoppedError, UnknownOutcomeError
+from matchengine.errors import (
+    DeadlineError,
+    NotSentError,
+    RefusedError,
+    SessionExpiredError,
+    StoppedError,
+    UnknownOutcomeError,
+)
 from matchengine.replication.client.session import WINDOW
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.server import order_entry
@@ -327,6 +337,69 @@ def test_another_event_loop_is_refused_at_once_whatever_was_in_flight():
 
     asyncio.run(leave())
     asyncio.run(come_back())
+
+
+# --- sequences of failures -----------------------------------------------------------------
+
+FATES = ("answered", "no leader", "response lost", "late", "session expired")
+
+
+class FailingSession(ScriptedSession):
+    """Gives each batch the next of ``fates``, and counts the executed commands of each account."""
+
+    def __init__(self, fates):
+        super().__init__()
+        self.executions = Counter()
+        self._fates = iter(fates)
+
+    async def submit_when_ready(self, prepare):
+        loop = asyncio.get_running_loop()
+        fate = next(self._fates, "answered")
+        if fate == "no leader":
+            await loop.takes(15)
+        prepared = prepare()
+        if prepared is None:
+            return None
+        batch = ScriptedBatch(*prepared)
+        if fate != "late":
+            self.executions.update(batch.accounts)
+        # A delay of 15 s is beyond the client's timeout, so the responses to later batches overtake this one.
+        loop.call_later(15 if fate == "response lost" else 1, self._answer, batch, fate)
+        return batch.answer
+
+    def _answer(self, batch, fate):
+        if fate == "session expired":
+            batch.answer.set_exception(SessionExpiredError())
+        elif fate == "late":
+            batch.heard(pb.SubmitResponse(status=SESSION_STATUS_LATE))
+            batch.answer.set_result(None)
+        else:
+            batch.complete()
+
+
+def possible_executions(outcome, count):
+    """What the outcome of a call with ``count`` commands promises its caller."""
+    if isinstance(outcome, NotSentError | DeadlineError):
+        return [0]
+    if isinstance(outcome, UnknownOutcomeError | SessionExpiredError):
+        return range(count + 1)
+    assert positions(outcome) == list(range(count))
+    return [count]
+
+
+@on_shifted_loop
+@pytest.mark.parametrize("first", FATES)
+@pytest.mark.parametrize(
+    "counts", [[2 * MAX_GATHERED + 1], [1, MAX_GATHERED + 1, 2]], ids=["three parts", "two parts among other calls"]
+)
+async def test_the_outcome_of_a_split_call_is_true_whatever_happens_to_three_batches(client, loop, counts, first):
+    for later in product(FATES, repeat=2):
+        client.session = FailingSession([first, *later])
+        calls = [call(client, account, count) for account, count in enumerate(counts)]
+        outcomes = await loop.runs(asyncio.gather(*calls, return_exceptions=True), step_s=1)
+        await loop.runs(loop.takes(60), step_s=15)  # a call that was not sent must not be sent later
+        for account, (outcome, count) in enumerate(zip(outcomes, counts, strict=True)):
+            assert client.session.executions[account] in possible_executions(outcome, count), (later, outcome)
 
 
 # --- with a server -------------------------------------------------------------------------
