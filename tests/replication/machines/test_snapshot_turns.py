@@ -3,6 +3,7 @@
 import asyncio
 import copy
 import pickle
+import random
 import threading
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -68,7 +69,10 @@ class Member:
     async def ask(self, server, request, _timeout_s):
         self.questions += 1
         other = self.world.members[server.id]
-        return None if other.is_silent else await other.turns.answer(request)
+        await self.world.travel()
+        response = None if other.is_silent else await other.turns.answer(request)
+        await self.world.travel()
+        return response
 
     async def status(self):
         servers = tuple(Server(name, name) for name in self.world.members)
@@ -110,7 +114,7 @@ class Member:
 
 @asynccontextmanager
 async def voters(names="abc", **settings):
-    world = SimpleNamespace(leader="a", begun=[], refusals=[])
+    world = SimpleNamespace(leader="a", begun=[], refusals=[], travel=AsyncMock())
     world.members = {name: Member(name, world, **settings) for name in names}
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(each.turns.keep_taking()) for each in world.members.values()]
@@ -143,6 +147,21 @@ async def test_two_voters_never_both_get_the_turn(delay):
         await until(lambda: world.begun)
         await (c if world.begun == ["b"] else b).keeps_waiting()
         assert len(world.begun) == 1
+
+
+@on_shifted_loop
+@pytest.mark.parametrize("seed", range(30))
+async def test_voters_take_turns_on_a_network_that_delays_and_reorders(seed):
+    loop = asyncio.get_running_loop()
+    chance = random.Random(seed)
+    async with voters("abcd") as (world, _, *followers):
+        world.travel = lambda: loop.takes(chance.choice([0, 0.01, 0.05]))
+        for each in followers:
+            loop.call_later(chance.uniform(0, 0.1), each.become_due)
+        for turn in (1, 2, 3):
+            await loop.runs(loop.takes(0.8), step_s=0.01)
+            assert len(world.begun) == turn
+            world.members[world.begun[-1]].may_end.set()
 
 
 async def test_a_voter_keeps_its_turn_while_its_snapshot_silences_it():
