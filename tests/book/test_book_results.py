@@ -54,6 +54,15 @@ def test_every_result_is_the_nearest_float(duplicate):
     assert json.dumps(plain[1]) == json.dumps(plain[0], default=float)
 
 
+@pytest.mark.parametrize("duplicate", [OrderBook.copy, copy.copy, copy.deepcopy, repickled])
+def test_each_generation_of_copies_takes_orders_without_an_id(duplicate):
+    book = OrderBook()
+    for count in (1, 2, 3):
+        book.limit(BUY, 1, 10)
+        assert len(book) == count
+        book = duplicate(book)
+
+
 def test_floats_mix_with_numpy_and_print_briefly():
     book = OrderBook(floats=True)
     book.limit(SELL, 5, 99.95)

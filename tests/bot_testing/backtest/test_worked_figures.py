@@ -8,6 +8,7 @@ import pytest
 
 from matchengine.bot_testing.backtest.account_history import Change, MarketTerms, contract_changes, wallet_changes
 from matchengine.bot_testing.backtest.confinement import Connections
+from matchengine.bot_testing.backtest.exits import Exit, find_races
 from matchengine.bot_testing.backtest.inputs import Inputs
 from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.report import Report
@@ -200,6 +201,12 @@ def test_a_position_pays_the_funding_of_its_first_instant():
     assert [(each.market, each.funding) for each in results.open_trades] == [("A", 0), ("B", -3)]
 
 
+def test_the_funding_of_the_first_instant_counts_once_however_many_fills_follow():
+    fills = [fill(1, "A", 1, 100), fill(1.25, "A", 1, 100), fill(1.5, "A", -2, 100), fill(1.75, "A", 1, 100)]
+    results = run([market("A", 100, 100)], fills, [payment(1, "A", -3, "funding")])
+    assert [each.funding for each in results.closed_trades + results.open_trades] == [-3, 0]
+
+
 def closing(symbol, quantity="1", index=1, liquidation=True, isolated=False):
     futures = pb.FuturesReport(liquidation=liquidation, isolated=isolated)
     return pb.Report(exec_type="F", symbol=symbol, last_px="100", last_qty=quantity, index=index, futures=futures)
@@ -227,3 +234,22 @@ CLEARANCES = {
 @pytest.mark.parametrize(("reports", "expected"), CLEARANCES.values(), ids=CLEARANCES)
 def test_a_clearance_belongs_to_the_positions_that_were_closed_just_before(reports, expected):
     assert [f"{each.contract}{each.amount:+}" for each in wallet_changes(reports)] == expected.split()
+
+
+# --- a candle that reaches both a stop and its targets -----------------------------------
+
+
+def sale(price, *, filled=0, unfilled=0, is_stop=False):
+    """An exit of a long position in A, which has waited from the start until noon of the first day."""
+    amounts = map(Decimal, (price, filled, unfilled))
+    return Exit("A", pb.SIDE_SELL, 0, is_stop, *amounts, as_ms(at(0)), as_ms(at(0.5)), is_open=False)
+
+
+@pytest.mark.parametrize(("stopped", "stake"), [(1, 20), (2, 20 + 30), (3, 20 + 2 * 30), (4, 20 + 2 * 30)])
+def test_the_nearest_targets_share_the_quantity_of_a_stop(stopped, stake):
+    """The stop at 90 has filled.  The candle has also reached the targets at 110 and 120, but not the one at 130."""
+    candle = FileCandle(as_ms(at(0)), 100, 125, 85, 100, 1)
+    history = PriceHistory(market("A", 100).market, PlayedCandles(CandleFile("1d", [candle]), 0, ONE, ONE, 100))
+    targets = [sale(130, unfilled=1), sale(120, unfilled=2), sale(110, unfilled=1)]
+    races = find_races([sale(90, filled=stopped, is_stop=True), *targets], history)
+    assert [race.stake for race in races] == [stake]

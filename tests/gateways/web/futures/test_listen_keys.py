@@ -88,6 +88,17 @@ async def test_a_key_that_nobody_remembers_can_be_closed(site):
     assert (await site.gateway().find(name), await site.gateway().renew(site.key)) == (None, "")
 
 
+@pytest.mark.parametrize("change", [ListenKeys.close, ListenKeys.open])
+async def test_a_gateway_with_an_older_lease_does_not_undo_a_change_after_a_restart_of_the_nodes(site, change):
+    old = site.gateway()
+    await old.close(site.key)
+    name = await old.open(site.key)
+    site.restart_nodes()
+    site.minutes += 1
+    await change(site.gateway(), site.key)
+    assert [await each.find(name) for each in (old, site.gateway())] == [None, None]
+
+
 def test_a_caller_displaces_only_its_own_leases(monkeypatch):
     monkeypatch.setattr(leases, "_MAX_PER_CALLER", 1)
     node = leases.Leases()
