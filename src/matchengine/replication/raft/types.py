@@ -58,7 +58,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     nanoseconds since the epoch, or 0; only the state machine uses it.  ``level`` is the cluster's machine level at this
     entry, ``library_level`` its library level, and ``client`` is the name of the session that sent the command.
     ``is_checked`` says that the leader's :class:`matchengine.Machine` has read the command completely.  ``place``
-    counts the commands that share this log entry, from 0.  These five fields are set when the entry is executed, and
+    is the command's position in its log entry, from 0.  These five fields are set when the entry is executed, and
     are neither stored nor sent.
     """
 

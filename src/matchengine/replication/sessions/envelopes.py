@@ -80,7 +80,7 @@ class EnvelopeKind(IntEnum):
 
 
 class SessionStatus(IntEnum):
-    """The numbers are those of ``matchengine.v1.SessionStatus``."""
+    """What became of a session's command.  ``matchengine.v1.SessionStatus`` uses the same numbers."""
 
     OK = 1
     UNKNOWN_SESSION = 2
