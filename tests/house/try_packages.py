@@ -2,7 +2,8 @@
 
 Orders are traded on a node of each.  For the compiled wheel, the programs of the README and of the library's pages run
 as well, and type checkers read the library's.  The plain wheel is also run by pipx.  Where Go is present, the compiled
-wheel runs the demonstration on HashiCorp Raft.
+wheel runs the demonstration on HashiCorp Raft.  It also runs a backtest, a drill and the pytest fixtures, which need
+files of the package that are not Python.
 
 python tests/house/try_packages.py PACKAGE...
 """
@@ -18,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+FOR_CHECKS = ("pyright[nodejs]", "pytest", "time-machine")
 PROGRAM = """
 import asyncio
 from pathlib import Path
@@ -41,6 +43,59 @@ async def trade():
 
 asyncio.run(trade())
 """
+#: It connects nowhere, so that a broken package cannot send it to the real Binance.
+BACKTEST_BOT = "import time; time.sleep(120); assert time.gmtime().tm_year == 2024"
+#: It buys at the drill's venue, where any key and signature pass, and looks the order up if the response is lost.
+DRILL_BOT = """
+import os, time
+from contextlib import suppress
+from urllib.request import Request, urlopen
+
+def call(method, query):
+    url = f"{os.environ['MATCHENGINE_URL']}/api/v3/order?symbol=BTCUSDT&{query}&timestamp={time.time_ns() // 10**6}"
+    urlopen(Request(f"{url}&signature=00", method=method, headers={"X-MBX-APIKEY": "any"}), timeout=30).read()
+
+with suppress(KeyboardInterrupt):
+    for number in range(100):
+        try:
+            call("POST", f"side=BUY&type=MARKET&quantity=0.0002&newClientOrderId=buy{number}")
+        except OSError:
+            call("GET", f"origClientOrderId=buy{number}")
+        time.sleep(1)
+"""
+CANDLES = "time,open,high,low,close,volume\n" + "".join(
+    f"{1_709_251_200 + 60 * minute},50000,50030,49980,50000,5\n" for minute in range(8)
+)
+#: The default market without its past, which takes longest to make.
+DRILL_VENUE = """
+extends = "drill"
+[instruments]
+BTCUSDT.flow.past = false
+ETHUSDT.flow = false
+ETHBTC.flow = false
+"""
+FIXTURE_TEST = """
+def test_the_venues_start(venue, binance, binance_futures):
+    assert binance.balances("alice")
+"""
+
+
+def try_bot_testing(run, commands: Path, directory: Path) -> None:
+    """Run a backtest, a drill and the pytest fixtures with the installed package."""
+    files = {
+        "sleeps.py": BACKTEST_BOT,
+        "buys.py": DRILL_BOT,
+        "BTCUSDT-1m.csv": CANDLES,
+        "drill.toml": DRILL_VENUE,
+        "test_it.py": FIXTURE_TEST,
+    }
+    for name, text in files.items():
+        (directory / name).write_text(text)
+    program, python = commands / "matchengine", commands / "python"
+    run(program, "backtest", "BTCUSDT-1m.csv", "--", python, "sleeps.py")
+    assert "new uPlot(" in (directory / "backtest/report.html").read_text("utf-8")
+    run(program, "drill", "drill.toml", "--seed=1", "--faults=lost-answer", "--hold=BTC=1", "--", python, "buys.py")
+    run(commands / "pytest", "-q", "test_it.py")
 
 
 def try_package(package: Path) -> str:
@@ -73,12 +128,22 @@ def try_package(package: Path) -> str:
             pipx = (commands / "pipx", "run", "--pip-args=--no-compile", "--spec", f"{package.resolve()}[web]")
             assert run(*pipx, "matchengine", "--version").strip() == version
         if is_compiled:
-            run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
+            run(
+                *pip,
+                "install",
+                "--no-compile",
+                "-c",
+                ROOT / "constraints.txt",
+                f"{package.resolve()}[web]",
+                *FOR_CHECKS,
+            )
+            try_bot_testing(run, commands, Path(directory))
+            said += "; a backtest, a drill and the fixtures ran"
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
             run(sys.executable, "-m", "pytest", "-qm", "", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")
             if shutil.which("go"):
                 run(commands / "matchengine", "demo", "--engine=hashicorp", "--seconds=2", "--rate=200")
-                said += ", and on three with HashiCorp Raft"
+                said += "; three nodes ran on HashiCorp Raft"
     return f"{package.name}: matchengine {version}; {said}"
 
 
