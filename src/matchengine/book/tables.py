@@ -33,7 +33,7 @@ _NEAR_MISSES: Final = {
 
 
 class Table:
-    """The columns of ``table``, which may be None, and the ``keywords``.  An absent column has only empty cells."""
+    """The input columns, taken from ``table`` (which may be None) and ``keywords``.  A missing column is empty."""
 
     def __init__(self, table: Any, keywords: Mapping[str, Any], ignore: Collection[str]) -> None:
         ignored = {*map(column_key, [ignore] if isinstance(ignore, str) else ignore)}

@@ -83,7 +83,7 @@ class AssetTable:
         return replace(named, base_per_lot=per_lot, quote_per_amount=per_amount)
 
     def resolve(self, naming: AssetNaming, instrument: Instrument) -> InstrumentAssets | Reason:
-        """The named assets with the instrument's conversion factors, or the reason why it cannot have these assets."""
+        """Validate an instrument's settlement assets; returns them with conversion factors, or a rejection reason."""
         if naming.base not in self.totals or naming.quote not in self.totals:
             return Reason.UNKNOWN_ASSET
         if naming.base == naming.quote:

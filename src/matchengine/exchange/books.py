@@ -104,7 +104,7 @@ class OpenOrders(Protocol):
     """Executes batches, and knows the open orders: the books, or the clearing house in front of them."""
 
     def begin(self, batch: bytes, time: int, index: int) -> None:
-        """Start a batch of a header and whole command records, at an exchange time and a log index."""
+        """Start executing ``batch`` (a header and complete command records) at this exchange time and log index."""
 
     def step(self, work: int) -> bool:
         """Do as much work as ``work`` commands and fills take in the kernel; returns whether the batch is done."""

@@ -5,8 +5,8 @@ calendar's definition into instants and replicates those through the log.
 
 Rules of this file.  A definition is opaque text here.  Between two batches, every stored instant is later than the
 exchange time.  A calendar never ends a halt.  It starts phases by rule changes, as an operator would.  From
-SCHEDULED_UNCROSSINGS on, the books end the trading day themselves, and have to be told before they process other due
-events; and changing a calendar never causes a trade.
+the level SCHEDULED_UNCROSSINGS on, changing a calendar never causes a trade, and the books end the trading day
+themselves.  The calendar must pass them the day's end time (``end_day_at``) before they process other due events.
 
 ::
 

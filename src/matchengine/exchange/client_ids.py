@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 MAX_TEXT_ID: Final = 36
 #: The lowest number of a hashed text id.
 FIRST_TEXT: Final = 2**63
-#: The exchange remembers the text ids of at least this many finished orders.
+#: Once more text ids than this are stored, including those of open orders, the oldest of finished orders are evicted.
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.

@@ -29,7 +29,7 @@ _WAITING: Final = frozenset({OrdType.LIMIT, OrdType.STOP, OrdType.STOP_LIMIT})
 _LASTING: Final = frozenset({TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD})
 _AT_ONCE: Final = _LASTING | {TimeInForce.IOC, TimeInForce.FOK}
 _OPENING: Final = _LASTING | {TimeInForce.AT_THE_OPENING}
-#: Below level 3, at-the-close orders are accepted only in the closing auction.
+#: The times in force that the closing auction accepts.  Below level 3, no other phase accepts at-the-close orders.
 _CLOSING: Final = _LASTING | {TimeInForce.AT_THE_CLOSE}
 _NOTHING: Final = AcceptedOrders(frozenset(), frozenset(), frozenset())
 

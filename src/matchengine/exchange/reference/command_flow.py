@@ -507,7 +507,7 @@ class CommandFlow:
             yield from self._triggers.run(self._state.books[instrument])
 
     def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
-        """Cancel the orders in the command's instrument and side, by rank; returns the count per instrument."""
+        """Cancel the orders that match the command's instrument and side, in rank order; count them by instrument."""
         wanted = []
         for order in orders:
             is_in_instrument = command.instrument in (0, order.instrument)

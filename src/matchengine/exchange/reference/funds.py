@@ -95,8 +95,8 @@ class Funds:
         """The fee of an order's next fill.  The rounding is stored on the order, and credited to its next fee."""
         amount = _charged(assets, order.side, price, quantity)
         prepaid = max(order.fee_rounding, 0)
-        # Cap a rebate at the fee account's free balance.  The taker may have prepaid the fee that funds the rebate
-        # through the rounding of an earlier fill, and that money may have been withdrawn since.
+        # Cap a rebate at the fee account's free balance.  The taker's fee normally funds the rebate, but the taker may
+        # have paid it already, when an earlier fee was rounded up, and that money may have been withdrawn since.
         max_rebate = self.balance(assets.fee_account, assets.quote).free
         fee = max(fee_of(amount, rate, prepaid), -max_rebate)
         order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)

@@ -106,7 +106,7 @@ class Order(msgspec.Struct, gc=False):
     ord_type: int = OrdType.LIMIT
     time_in_force: int = TimeInForce.GTC
     flags: int = 0
-    #: The total notional of the fills, in ticks times lots; None if a fill is not known.
+    #: The total notional of the fills, in ticks times lots; None if the order was loaded from a snapshot without it.
     notional: int | None = 0
     attributes: Attributes | None = None
 

@@ -162,7 +162,10 @@ class Reports:
         self._write(report, order, sequence, fill, balance)
 
     def fee(self, account: int, payer: Order, trade_id: int, paid: SettlementPart) -> None:
-        """Report a fill's fee to the fee account, outside the response and the instrument's sequence numbers."""
+        """Report a fill's fee to the fee account.
+
+        The report is not part of the batch's response, and does not use up one of the instrument's sequence numbers.
+        """
         state = self._state
         sequence = state.accounts.next_sequence(account)
         if self._is_recorded:

@@ -25,5 +25,5 @@ def caller_identity() -> str:
 
 
 def client_name(given: str) -> str:
-    """The full name of the caller's session, from the caller's identity and the name that it has ``given``."""
+    """The full session name, built from the caller's identity and the name that the caller supplied."""
     return session_name(CALLER.get(), given)

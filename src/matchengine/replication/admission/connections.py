@@ -80,7 +80,7 @@ class PortLimits:
             )
 
     async def check_count(self, sockets: AcceptedSockets) -> None:
-        """Close excess connections, quietest first, so that a flood of idle connections evicts only its own."""
+        """Close excess connections, least traffic first, so that a flood of idle ones does not evict active clients."""
         limit = max_connections(self._connections)
         # Copy the set first: a node that connects during the scan may be missed by it, and must not be forgotten.
         of_nodes, found = set(self.calls.of_nodes), system.open_descriptors()

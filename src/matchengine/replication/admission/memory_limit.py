@@ -62,7 +62,10 @@ def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection
 
 
 class MemoryLimit:
-    """Keeps the process within ``max_bytes`` (0 for no limit).  Each of ``ports`` lists a port's client connections."""
+    """Keeps the process within ``max_bytes`` (0 for no limit).
+
+    ``ports`` holds one callback per port, which returns that port's client connections.
+    """
 
     POLL_S: Final = 0.05
 

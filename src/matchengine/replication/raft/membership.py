@@ -29,7 +29,7 @@ class Membership:
         )
         start = snapshot.index if snapshot else 0
         for entry in restored.entries:
-            # The snapshot has the latest configuration up to its end already.
+            # Skip the entries that the snapshot covers: it already holds the latest configuration among them.
             if entry.type is EntryType.CONFIGURATION and entry.index > start:
                 self.append(entry.index, decode_configuration(entry.data))
 

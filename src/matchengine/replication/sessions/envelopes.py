@@ -113,7 +113,7 @@ class LastEntry(NamedTuple):
 
 
 class SessionCommand(msgspec.Struct, frozen=True, gc=False):
-    """One command of a session, with its ``sequence`` number and the highest one that the client has an answer for."""
+    """One command of a session.  ``acknowledged`` is the highest sequence number whose answer the client received."""
 
     session_id: int
     sequence: int

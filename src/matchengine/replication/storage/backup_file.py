@@ -42,7 +42,7 @@ FORMAT_WITH_FILES: Final = "matchengine backup 2"
 #: The path that stands for standard input or output.
 STANDARD_STREAM: Final = Path("-")
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
-#: The header line's limit, with room for the members of any reasonable cluster and the classes of its machine.
+#: The header line's size limit: enough for any reasonable member list and a description of the state machine's classes.
 _MAX_LINE_BYTES: Final = 64 * 1024
 MAX_CLASSES_BYTES: Final = 48 * 1024
 _READ_BYTES: Final = 1024 * 1024

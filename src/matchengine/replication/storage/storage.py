@@ -71,7 +71,7 @@ class Storage:
             return Restored(current, snapshot, entries)
 
     def whole_log(self) -> Iterable[Entry]:
-        """All entries of the log, including those that the snapshot covers; after :meth:`restore`."""
+        """All entries of the log, including those that the snapshot covers.  Call :meth:`restore` first."""
         with self._fuse.guard("restoring"):
             return tuple(self.log.read(self.log.first_index, self.log.last_index))
 

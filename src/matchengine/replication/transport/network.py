@@ -269,7 +269,7 @@ class _Peer:
 
 
 def _is_too_old(request: Request, error: BaseException) -> bool:
-    """Whether the peer does not know pre-votes; HashiCorp's transport has them since 1.6.
+    """Whether the error shows that the peer does not support pre-votes, which HashiCorp's transport added in 1.6.
 
     If this error counted as no response, no candidate could win a pre-vote while another server is down.  Counting it
     as a grant can at worst start an election that fails.

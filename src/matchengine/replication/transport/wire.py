@@ -131,7 +131,7 @@ def encode_timeout_now(header: pb.RPCHeader, _request: TimeoutNow) -> pb.Timeout
 
 
 def encode_install_snapshot(header: pb.RPCHeader, request: InstallSnapshot, size: int) -> pb.InstallSnapshotRequest:
-    """The first message of the stream; ``size`` bytes of data follow it in others."""
+    """The first message of the stream; later messages carry the ``size`` bytes of snapshot data."""
     snapshot = request.snapshot
     return pb.InstallSnapshotRequest(
         rpc_header=header,
