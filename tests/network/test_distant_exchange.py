@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("namespaces", "go_pro
 def test_commits_continue_through_bursts_a_lost_machine_and_a_join(backend, tmp_path):
     if shutil.which("dnsmasq") is None:
         pytest.skip("dnsmasq is not installed: tests/install.sh dnsmasq")
-    environment = {**os.environ, "PYTHONPATH": str(RUN.parents[1])}
+    environment = {**os.environ, "PYTHONPATH": str(RUN.parents[1] / "support")}
     command = [sys.executable, RUN, backend, tmp_path]
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     print(done.stderr, done.stdout)
