@@ -19,7 +19,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-FOR_CHECKS = ("pyright[nodejs]", "pytest", "time-machine")
 PROGRAM = """
 import asyncio
 from pathlib import Path
@@ -128,22 +127,17 @@ def try_package(package: Path) -> str:
             pipx = (commands / "pipx", "run", "--pip-args=--no-compile", "--spec", f"{package.resolve()}[web]")
             assert run(*pipx, "matchengine", "--version").strip() == version
         if is_compiled:
-            run(
-                *pip,
-                "install",
-                "--no-compile",
-                "-c",
-                ROOT / "constraints.txt",
-                f"{package.resolve()}[web]",
-                *FOR_CHECKS,
-            )
-            try_bot_testing(run, commands, Path(directory))
-            said += "; a backtest, a drill and the fixtures ran"
+            run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
             run(sys.executable, "-m", "pytest", "-qm", "", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")
             if shutil.which("go"):
                 run(commands / "matchengine", "demo", "--engine=hashicorp", "--seconds=2", "--rate=200")
-                said += "; three nodes ran on HashiCorp Raft"
+                said += ", and on three with HashiCorp Raft"
+            # Last, because the programs above must run without an extra.
+            for_bots = (f"{package.resolve()}[web]", "pytest", "time-machine")
+            run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", *for_bots)
+            try_bot_testing(run, commands, Path(directory))
+            said += "; a backtest, a drill and the fixtures ran"
     return f"{package.name}: matchengine {version}; {said}"
 
 
