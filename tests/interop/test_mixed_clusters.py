@@ -27,7 +27,7 @@ def test_either_kind_founds_and_words_go_through_leaders_of_both(cluster, kinds,
     cluster.check_logs()
 
 
-@pytest.mark.parametrize("kinds", ["go go py", "go py py", "go go go py py"])
+@each_cluster
 def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
     cluster.found(kinds.split())
     scenes.leadership_goes_back_and_forth(cluster)

@@ -1,11 +1,10 @@
 """Each doubt appears where it applies, and not in the run that differs only in that."""
 
-import random
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
-from tests.bot_testing.backtest.played_by_hand import FIRST_MS, backtest, walk, write_candles
+from tests.bot_testing.backtest.played_by_hand import FIRST_MS, backtest, write_candles
 
 from matchengine.bot_testing.backtest.report import as_text
 from matchengine.bot_testing.backtest.report_data import as_json
@@ -60,22 +59,6 @@ def test_a_fill_in_a_gap(applies):
     assert report.inputs.markets[0].missing_candles == 1
 
 
-@pytest.mark.parametrize(
-    ("rows", "doubts"),
-    [
-        ([STILL] * 3 + [None] + [(600_000,) * 4 + (10,)] * 3, {"jump": 1}),
-        ([STILL] * 3 + [(6000,) * 4 + (10,)] * 4, {"jump": 1}),
-        ([STILL] * 3 + [(60_000, 60_000, 6000, 60_000, 10)] + [STILL] * 3, {"jump": 1}),
-        ([STILL] * 3 + [(30_000,) * 4 + (10,)] * 4, {}),
-        ([STILL] * 6 + [(6000,) * 4 + (10,)], {}),
-    ],
-)
-def test_a_jump_that_no_market_makes(rows, doubts):
-    with backtest(write_candles("BTCUSDT.csv", rows)) as run:
-        run.wait(minutes=3)
-        assert counts(run.report()) == doubts
-
-
 @pytest.mark.parametrize(("is_futures", "maker", "taker"), [(False, "0.1", "0.1"), (True, "0.02", "0.05")])
 def test_the_inputs_state_the_fees_and_an_assumed_funding_without_a_doubt(is_futures, maker, taker):
     with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), is_futures=is_futures) as run:
@@ -92,17 +75,6 @@ def test_the_inputs_state_the_accounts_own_fees(is_futures, symbol, taker):
         run.venue.client("alice").set_fees(1, symbol, maker_fee=70)
         report = run.report()
     assert f"maker's fee 0.007%, taker's fee {taker}%" in " ".join(as_text(report).split())
-
-
-@with_and_without
-def test_a_spread_that_shows_only_in_the_closes(applies):
-    chance = random.Random(1)
-    closes = [close + applies * chance.choice((-300, 300)) for *_, close, _ in walk(400)]
-    with backtest(write_candles("BTCUSDT.csv", [(close, close, close, close, 10) for close in closes])) as run:
-        run.order("BUY", "0.01")
-        report = run.report()
-    assert counts(report) == ({"spread": 1} if applies else {})
-    assert not applies or "about 1.0" in report.doubts[0].text or "about 0.9" in report.doubts[0].text
 
 
 @pytest.mark.parametrize(
@@ -201,16 +173,6 @@ def test_made_up_signals_of_a_contract(has_marks):
         assert {*counts(run.report())} == {"funding", "open_interest", "depth", "index" if has_marks else "marks"}
 
 
-def test_an_amount_that_is_small_beside_the_result_is_no_doubt():
-    rows = [STILL] * 9 + [(60_000, 61_000, 60_000, 61_000, 10)] * 2
-    with backtest(write_candles("BTCUSDT.csv", rows, minutes=60), past_s=7 * 3600, is_futures=True) as run:
-        run.order("BUY", "0.1")
-        run.wait(hours=2)
-        assert [(each.kind, each.amount) for each in run.report().doubts] == [("funding", Decimal("0.6"))]
-        run.wait(minutes=59)
-        assert counts(run.report()) == {}
-
-
 def test_a_bot_that_listens_and_never_trades():
     with backtest(write_candles("BTCUSDT.csv", [STILL] * 5)) as run:
         assert counts(run.report(listening=[8080])) == {"webhooks": 1}
@@ -223,34 +185,19 @@ def test_children_that_may_have_looked_idle():
         assert counts(run.report(has_unwatched_children=True)) == {"children": 1}
 
 
-@pytest.mark.parametrize(
-    ("seconds", "side", "candles", "doubts"),
-    [(59.95, "BUY", 10, {"inside_candle": 10}), (59.9, "BUY", 10, {}), (61, "SELL", 10, {}), (61, "BUY", 9, {})],
-)
-def test_gains_from_inside_a_candle_until_its_close(seconds, side, candles, doubts):
+@pytest.mark.parametrize(("seconds", "doubts"), [(59.95, {"inside_candle": 10}), (59.9, {})])
+def test_a_fill_is_inside_a_candle_from_the_first_step_of_its_path(seconds, doubts):
     rising = [(price, price + 600, price, price + 600, 500) for price in range(60_000, 68_000, 600)]
     with backtest(
         write_candles("BTCUSDT.csv", rising, minutes=60),
         past_s=3600,
-        funds={"USDT": "9000", "BTC": "0.1" if side == "SELL" else "0.001"},
+        funds={"USDT": "9000", "BTC": "0.001"},
     ) as run:
         run.wait(seconds=seconds)
-        for _ in range(candles):
-            run.order(side, "0.01")
+        for _ in range(10):
+            run.order("BUY", "0.01")
             run.wait(hours=1)
         assert counts(run.report()) == doubts
-
-
-@pytest.mark.parametrize(("first", "close", "word"), [(60_000, 61_000, "better"), (61_000, 60_000, "worse")])
-def test_a_single_round_trip_inside_a_candle(first, close, word):
-    with backtest(write_candles("BTCUSDT.csv", [STILL] * 2 + [(first, 61_000, 60_000, close, 10)] * 2)) as run:
-        run.wait(seconds=1)
-        run.order("BUY", "0.1")
-        run.wait(seconds=55)
-        run.order("SELL", "0.09")
-        report = run.report()
-    assert counts(report) == {"inside_candle": 2}
-    assert f"{report.doubts[0].amount:.2f} USDT {word}" in report.doubts[0].text
 
 
 def test_requests_beyond_the_files():

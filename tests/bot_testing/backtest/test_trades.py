@@ -1,17 +1,16 @@
-"""Closed and open trades, and the figures that are made of them."""
+"""The trades in the report add up to what a venue has booked.  ``test_worked_figures.py`` has their arithmetic."""
 
-import csv
 import math
 import random
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 from tests.bot_testing.backtest.played_by_hand import FIRST_MS, backtest, walk, write_candles
 
-from matchengine.bot_testing.backtest.report_data import as_json, closed_trades_csv
+from matchengine.bot_testing.backtest.report_data import as_json
 from matchengine.up.venue_file.model import FuturesSettings
+from tiers import nightly
 
 
 @pytest.fixture(autouse=True)
@@ -35,30 +34,6 @@ def assert_that_all_adds_up(report):
     assert sum(trade.fees for trade in trades) == pytest.approx(fees, abs=Decimal("0.000001"))
 
 
-def test_an_order_closes_the_oldest_entries_and_may_turn_the_position():
-    with backtest(
-        write_candles("BTCUSDT.csv", flat(*[50_000] * 3, 60_000, 55_000, 54_000, 54_000)), is_futures=True
-    ) as run:
-        for side, quantity in ("BUY", "0.2"), ("BUY", "0.1"), ("SELL", "0.4"):
-            run.order(side, quantity)
-            run.wait(minutes=1)
-        report = run.report()
-    bought, _, sold = (fill for fill in report.results.fills if fill.quantity)
-    second = report.results.fills[1]
-    (row,) = csv.DictReader(closed_trades_csv(report.results).lstrip("\ufeff").splitlines())
-    fees = bought.fee + second.fee + sold.fee * 3 / 4
-    assert Decimal(row["profit"]) == sold.price * Decimal("0.3") - bought.price / 5 - second.price / 10 - fees
-    assert (row["side"], row["quantity"], row["opened"][11:16], row["closed"][11:16]) == (
-        "long",
-        "0.3",
-        "00:02",
-        "00:04",
-    )
-    (short,) = as_json(report)["open_trades"]
-    assert (short["side"], short["quantity"], short["exit_price"], short["closed"]) == ("short", "0.1", "54000", None)
-    assert_that_all_adds_up(report)
-
-
 def test_holdings_have_the_files_price_after_the_bot_has_bought_the_whole_book():
     with backtest(write_candles("BTCUSDT.csv", flat(*[60_000] * 5)), funds={"USDT": "1000000"}) as run:
         run.order("BUY", "8")
@@ -68,19 +43,8 @@ def test_holdings_have_the_files_price_after_the_bot_has_bought_the_whole_book()
     assert Decimal(as_json(report)["profit"]) < -report.results.fees / 2
 
 
-def test_dust_is_no_position():
-    with backtest(write_candles("BTCUSDT.csv", flat(*[60_000] * 8))) as run:
-        run.wait(minutes=1)
-        run.order("BUY", "0.01234")
-        run.wait(minutes=1)
-        run.order("SELL", "0.01232")
-        run.wait(minutes=2)
-        results = run.report().results
-    assert (results.figures.time_in_market, results.positions, len(results.open_trades)) == (0.25, [], 1)
-
-
 @pytest.mark.ci
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, *nightly([1])])
 def test_a_triangle_with_coins_from_the_start_adds_up(seed):
     chance = random.Random(seed)
     ether = [[Decimal(price) / 10**5 for price in row[:4]] + [500] for row in walk(40, 5000, 5, seed=seed)]
@@ -101,8 +65,10 @@ def test_a_triangle_with_coins_from_the_start_adds_up(seed):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("margin_type", ["cross", "isolated"])
-@pytest.mark.parametrize("is_hedged", [False, True])
+@pytest.mark.parametrize(
+    ("is_hedged", "margin_type"),
+    [(True, "isolated"), *nightly([(False, "isolated"), (False, "cross"), (True, "cross")])],
+)
 def test_shorts_funding_and_a_liquidation_add_up(is_hedged, margin_type):
     chance = random.Random(1)
     rows = walk(40)
@@ -127,7 +93,7 @@ def test_shorts_funding_and_a_liquidation_add_up(is_hedged, margin_type):
     assert_that_all_adds_up(report)
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_the_figures_equal_a_calculation_from_the_closes():
     pandas = pytest.importorskip("pandas")
     rows = walk(4 * 13, step=400)
@@ -166,8 +132,3 @@ def test_the_figures_equal_a_calculation_from_the_closes():
     assert [*found["by_month"]] == ["2024-03", "2024-04"]
     assert float(found["by_month"]["2024-03"]["profit"]) == pytest.approx(equity_at(7) - 10_000)
     assert_that_all_adds_up(report)
-
-
-def test_a_short_run_omits_the_figures_for_which_it_has_too_little():
-    with backtest(write_candles(Path("BTCUSDT.csv"), flat(*[60_000] * 5))) as run:
-        assert not {"win_rate", "profit_factor", "sharpe", "sortino", "time_in_market"} & {*as_json(run.report())}

@@ -1,5 +1,6 @@
 """A market that has rested shows a bot the same as one that has not."""
 
+import itertools
 import json
 
 import pytest
@@ -7,8 +8,9 @@ from tests.bot_testing.backtest.played_by_hand import backtest, walk, write_cand
 from websockets.sync.client import connect
 
 from matchengine.venue.server.node_exchange import engine_of
+from tiers import nightly
 
-pytestmark = [pytest.mark.ci, pytest.mark.parametrize("is_futures", [False, True], ids=["spot", "futures"])]
+pytestmark = pytest.mark.ci
 
 
 def first_levels(run):
@@ -19,6 +21,7 @@ def first_levels(run):
     return event.get("bids") or event["b"]
 
 
+PRODUCTS = ("spot", "futures")
 FIRST_USES = {
     "book": lambda run: run.read("depth", symbol="ETHUSDT", limit=5)["bids"],
     "all prices": lambda run: [(each["bidPrice"], each["askPrice"]) for each in run.read("ticker/bookTicker")],
@@ -43,8 +46,14 @@ def play(directory, is_futures, first_use, *, rests):
         return first_use(run), orders
 
 
-@pytest.mark.parametrize("use", FIRST_USES)
-def test_its_first_use(tmp_path, is_futures, use):
+#: Each case starts two venues, so the products take turns, and the night has the other combinations.
+IN_CI = [*zip(itertools.cycle(PRODUCTS), FIRST_USES, strict=False)]
+AT_NIGHT = [case for case in itertools.product(PRODUCTS, FIRST_USES) if case not in IN_CI]
+
+
+@pytest.mark.parametrize(("product", "use"), [*IN_CI, *nightly(AT_NIGHT)])
+def test_its_first_use(tmp_path, product, use):
+    is_futures = product == "futures"
     seen, orders = play(tmp_path, is_futures, FIRST_USES[use], rests=True)
     seen_without_rest, orders_without_rest = play(tmp_path, is_futures, FIRST_USES[use], rests=False)
     assert seen == seen_without_rest != []

@@ -1,23 +1,32 @@
 """Each figure of the report, in examples that can be followed with a pencil.  They need no venue."""
 
+import csv
 import math
+import random
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
+from itertools import accumulate
 
 import pytest
+from msgspec.structs import replace
 
 from matchengine.bot_testing.backtest.account_history import Change, MarketTerms, contract_changes, wallet_changes
 from matchengine.bot_testing.backtest.confinement import Connections
+from matchengine.bot_testing.backtest.demands import Demands
+from matchengine.bot_testing.backtest.doubts import Circumstances, find_doubts
 from matchengine.bot_testing.backtest.exits import Exit, find_races
 from matchengine.bot_testing.backtest.inputs import Inputs
+from matchengine.bot_testing.backtest.market import MarketPlan, Timeline
 from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.report import Report
-from matchengine.bot_testing.backtest.report_data import as_json
+from matchengine.bot_testing.backtest.report_data import as_json, closed_trades_csv
 from matchengine.bot_testing.backtest.results import Conduct, RunRecord, results_of
 from matchengine.bot_testing.backtest.times import as_ms
 from matchengine.bot_testing.embedded.records import Fill, FuturesFill
 from matchengine.up.flows.candle_file import CandleFile, FileCandle
 from matchengine.up.flows.candle_flow import PlayedCandles
+from matchengine.up.venue_file.model import CandleFlow, InstrumentEntry
+from matchengine.up.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
 
 ONE = Decimal(1)
@@ -45,12 +54,12 @@ def payment(day, name, amount, cause):
     return Change(at(day), "USDT", Decimal(amount), cause, name, "BOTH")
 
 
-def run(markets, fills, changes=()):
+def run(markets, fills, changes=(), days=None):
     """The results of an account that begins with 1,000 USDT."""
     changes = [*contract_changes([each.market for each in markets], fills), *changes]
     record = RunRecord(
         began=at(0),
-        ended=at(len(markets[0].played.file.candles)),
+        ended=at(len(markets[0].played.file.candles) if days is None else days),
         prices={each.market.name: each for each in markets},
         funds={"USDT": Decimal(1000)},
         changes=sorted(changes, key=lambda change: change.time),
@@ -176,12 +185,107 @@ def test_markets_and_months_include_open_trades_but_count_only_closed_ones(trade
     assert parts == [("A", 28, 2), ("B", 26, 2), ("2024-03", 28, 2), ("2024-04", 26, 2)]
 
 
+def test_an_order_closes_the_oldest_entries_and_may_turn_the_position():
+    fills = [fill(0, "A", 2, 100, fee=2), fill(1, "A", 1, 120, fee=1), fill(2, "A", -4, 110, fee=4)]
+    results = run([market("A", 120, 110, 108)], fills)
+    (row,) = csv.DictReader(closed_trades_csv(results).lstrip("\ufeff").splitlines())
+    assert Decimal(row["profit"]) == 3 * 110 - 2 * 100 - 120 - (2 + 1 + 3)
+    assert (row["side"], row["quantity"]) == ("long", "3")
+    assert (row["opened"][:10], row["closed"][:10]) == ("2024-03-28", "2024-03-30")
+    (short,) = shown(results)["open_trades"]
+    assert (short["side"], short["quantity"], short["exit_price"], short["closed"]) == ("short", "1", "108", None)
+    assert Decimal(shown(results)["profit"]) == Decimal(row["profit"]) + 110 - 108 - 1
+
+
+def test_dust_is_no_position():
+    bought = Fill("AUSDT", pb.SIDE_BUY, Decimal(100), Decimal("2.5"), Decimal(0), "A", False, 1, "", at(1))
+    sold = replace(bought, side=pb.SIDE_SELL, quantity=Decimal(2), fee_asset="USDT", order_id=2, time=at(2))
+    paid = [Change(at(1), "A", Decimal("2.5")), Change(at(1), "USDT", Decimal(-250))]
+    received = [Change(at(2), "A", Decimal(-2)), Change(at(2), "USDT", Decimal(200))]
+    results = run([market("AUSDT", *[100] * 4, coin="A")], [bought, sold], paid + received)
+    assert (results.figures.time_in_market, results.positions, len(results.open_trades)) == (0.25, [], 1)
+
+
+def test_an_empty_run_omits_the_figures_for_which_it_has_too_little():
+    results = run([market("A", 100)], [], days=0)
+    assert not {"win_rate", "profit_factor", "sharpe", "sortino", "time_in_market"} & {*shown(results)}
+
+
 def test_a_fee_in_the_coin_has_the_price_of_its_fill():
     bought = Fill("AUSDT", pb.SIDE_BUY, Decimal(90), Decimal(10), ONE, "A", False, 1, "", at(0))
     paid = [Change(at(0), "A", Decimal(9)), Change(at(0), "USDT", Decimal(-900))]
     results = run([market("AUSDT", 120, coin="A")], [bought], paid)
     assert (results.fees, results.turnover) == (90, [900])
     assert [(each.quantity, each.profit) for each in results.positions] == [(9, 9 * 120 - 900)]
+
+
+# --- the doubts --------------------------------------------------------------------------
+
+
+def still(*prices):
+    return [(price,) * 4 for price in prices]
+
+
+def doubts(rows, fills=(), changes=(), days=None):
+    """The doubts by kind about a run in A.  A row has a day's open, high, low and close, and None is a gap."""
+    candles = [FileCandle(as_ms(at(day)), *row, 1000) for day, row in enumerate(rows) if row]
+    played = PlayedCandles(CandleFile("1d", candles), 0, ONE, ONE, candles[-1].close)
+    results = run([market("A", 100)._replace(played=played)], [*fills], changes, days or len(rows))
+    instrument = InstrumentEntry("A", "1", "1", assets={}, rules={}, calendar=None, flow=CandleFlow((), 0, 0))
+    file = replace(read_venue("<venue>", "assets.USDT.decimals = 8"), instruments=(instrument,))
+    start_ms = as_ms(results.began)
+    plan = MarketPlan(None, file, start_ms, as_ms(results.ended), {"A": Timeline("1d", start_ms)}, {})
+    circumstances = Circumstances(plan, Demands(plan, lambda: start_ms), has_ended_early=False, troubles=[])
+    return {doubt.kind: doubt for doubt in find_doubts(results, circumstances)}
+
+
+def counts(found):
+    return {kind: doubt.count for kind, doubt in found.items()}
+
+
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        ([*still(100), None, *still(1000, 1000)], {"jump": 1}),
+        (still(100, 20, 20, 20), {"jump": 1}),
+        ([*still(100), (100, 100, 10, 100), *still(100, 100)], {"jump": 1}),
+        (still(100, 21, 21, 21), {}),
+        (still(100, 100, 100, 10), {}),
+    ],
+    ids=["after a gap", "between candles", "inside a candle", "too small", "after the run"],
+)
+def test_a_jump_that_no_market_makes(rows, expected):
+    assert counts(doubts(rows, days=3)) == expected
+
+
+@pytest.mark.parametrize("bounces", [True, False])
+def test_a_spread_that_shows_only_in_the_closes(bounces):
+    chance = random.Random(1)
+    middles = accumulate(chance.randint(-40, 40) for _ in range(400))
+    closes = [60_000 + middle + bounces * chance.choice((-300, 300)) for middle in middles]
+    found = doubts(still(*closes), [fill(0, "A", Decimal("0.01"), closes[0])], days=1)
+    assert counts(found) == ({"spread": 1} if bounces else {})
+    assert not bounces or "about 1.0" in found["spread"].text or "about 0.9" in found["spread"].text
+
+
+@pytest.mark.parametrize(("close", "amounts"), [(110, [1]), (111, [])])
+def test_an_amount_of_at_most_a_tenth_of_the_result_is_no_doubt(close, amounts):
+    found = doubts(still(100, close), [fill(0, "A", 1, 100)], [payment(1, "A", -1, "funding")])
+    assert [(doubt.kind, doubt.amount) for doubt in found.values()] == [("funding", amount) for amount in amounts]
+
+
+@pytest.mark.parametrize(("bought", "days", "expected"), [(1, 10, {"inside_candle": 10}), (-1, 10, {}), (1, 9, {})])
+def test_gains_from_inside_a_candle_until_its_close(bought, days, expected):
+    rising = [(price, price + 1, price, price + 1) for price in range(100, 110)]
+    fills = [fill(day + 0.5, "A", bought, 100 + day) for day in range(days)]
+    assert counts(doubts(rising, fills)) == expected
+
+
+@pytest.mark.parametrize(("first", "close", "word"), [(100, 110, "better"), (110, 100, "worse")])
+def test_a_single_round_trip_inside_a_candle(first, close, word):
+    found = doubts([(first, 110, 100, close)], [fill(0.25, "A", 1, first), fill(0.75, "A", -1, close)])
+    assert counts(found) == {"inside_candle": 2}
+    assert f"10.00 USDT {word}" in found["inside_candle"].text
 
 
 # --- a cost belongs to the position that has caused it -----------------------------------
