@@ -152,6 +152,19 @@ def test_a_stop_that_is_triggered_at_once_was_a_stop():
     assert told == [("new", 99), ("triggered", None), ("trade", None), ("trade", None)]
 
 
+def test_a_trailing_stop_is_reported_once_for_each_move():
+    book = OrderBook(reports=True)
+    book.limit(SELL, 1, 100)
+    book.limit(SELL, 2, 103)
+    book.market(BUY, 1)
+    stop = book.market(SELL, 1, trail=5)
+    book.market(BUY, 1)
+    book.market(BUY, 1)
+    book.cancel(stop)
+    told = [(each.type, each.order.stop_price) for each in book.take_reports() if each.order.order_id == stop.order_id]
+    assert told == [("new", 95), ("restated", 98), ("canceled", None)]
+
+
 def test_a_book_without_reports_says_so_and_its_copy_can_have_them():
     book = pickle.loads((STORED / "0.9.0.pickle").read_bytes())
     with pytest.raises(RuntimeError, match=r"reports=True"):

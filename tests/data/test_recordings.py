@@ -160,6 +160,12 @@ RULES = {
     "rows without effect": ("T N 10.4 5 0, N N - 0 0, F A 10.4 5 9, F N 10.4 5 0", [FIRST, SECOND], [], 0),
     "an execution": ("T B 10.5 4 0, F A 10.5 4 1, C A 10.5 4 1", [(1, 10.5, 6), SECOND], [(1, 10.5, 4)], 0),
     "a sweep": ("F A 10.5 10 1, F A 10.5 3 2, C A 10.5 10 1, M A 10.5 7 2", [(2, 10.5, 7)], [FIRST, (2, 10.5, 3)], 0),
+    "two fills and one modify": (
+        "F A 10.5 4 1, F A 10.5 3 1, M A 10.5 3 1",
+        [(1, 10.5, 3), SECOND],
+        [(1, 10.5, 4), (1, 10.5, 3)],
+        0,
+    ),
     "an execution and a cancel": ("F A 10.5 4 1, C A 10.5 10 1", [SECOND], [(1, 10.5, 4)], 0),
     "an iceberg is refilled": ("F A 10.5 10 1, M A 10.5 10 1", [SECOND, FIRST], [FIRST], 0),
     "an order older than the file": ("F A 10.4 4 9, C A 10.4 4 9", [FIRST, SECOND], [(9, 10.4, 4)], 0),

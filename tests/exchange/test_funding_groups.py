@@ -43,6 +43,14 @@ def test_a_group_succeeds_exactly_if_its_requests_would_succeed_in_turn(venue, s
         assert venue.engine.funding_sources() == twin.funding_sources()
 
 
+@pytest.mark.parametrize(("last", "reason", "left"), [(3, Reason.NONE, 0), (4, Reason.INSUFFICIENT_FUNDS, 10)])
+def test_an_account_that_pays_and_then_receives_can_spend_only_what_is_left(venue, last, reason, left):
+    venue.give(1, USD, 10)
+    outcomes = together(venue, transfer(1, 2, USD, 10), transfer(2, 1, USD, 3), transfer(1, 3, USD, last))
+    assert outcomes[-1].reason == reason
+    assert venue.has(1, USD) == (left, 0)
+
+
 @pytest.mark.parametrize(("cash", "shares"), [(99, 0), (100, 5)])
 def test_a_group_that_comes_again_gets_its_first_outcomes(venue, cash, shares):
     venue.give(1, USD, cash)

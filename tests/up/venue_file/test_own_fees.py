@@ -36,6 +36,15 @@ async def test_an_edited_file_changes_and_clears_only_the_rates_that_it_names(ex
         ]
 
 
+async def test_a_rate_changes_although_the_one_before_it_stays(exchange):  # noqa: F811
+    async with exchange() as at:
+        await at.apply(with_fees("ACME.taker_fee = 400, ACMEUSD-PERP.taker_fee = 7"))
+        changes = await at.apply(with_fees("ACME.taker_fee = 400, ACMEUSD-PERP.taker_fee = 9"))
+        assert changes == ["in ACMEUSD-PERP, taker_fee 7 -> 9"]
+        fees = (await at.reader.account_status()).fees
+        assert {each.symbol: each.taker_fee for each in fees} == {"ACME": 400, "ACMEUSD-PERP": 9}
+
+
 async def test_a_lower_level_is_an_obstacle(exchange):  # noqa: F811
     async with exchange() as at:
         at.node.machine.levels = Levels(at.node.machine.levels.library, ACCOUNT_FEES - 1)
