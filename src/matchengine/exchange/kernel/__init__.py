@@ -6,7 +6,7 @@ modules of inline functions, which are compiled into it.  Each imports only thos
 * data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
 * lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``, ``fee_rates``
 * the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
-  ``check``
+  ``check``, ``acceptance``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``
 * ``lookahead`` prefetches the rows of the next commands, and ``commands`` decodes a batch and runs all this
 * ``chunks`` turns the output of a batch into bytes

@@ -1,8 +1,8 @@
-# The stage that finds the first rule that the command under way breaks.  Each function returns that Reason, or 0.
+# The rules that the current command can break.  Each check returns the Reason of the first broken rule, or 0.
 #
 # Rules of this file.  The order of the checks is replicated behaviour, and docs/specifications/layout.md lists it.
-# Nothing is changed but the command, which gets the price and the quantity that it leaves to the book, and the rate of
-# its account.
+# No check changes the command: acceptance.pxd fills in its price and quantity between the checks.  Checks have two side
+# effects: the rate limiter counts the command, and the check of funds records the paying balance and the amounts.
 
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
@@ -29,6 +29,21 @@ cdef inline uint8_t time_in_force(const Command* command) noexcept:
 
 cdef inline uint8_t self_trade(const Command* command) noexcept:
     return (command.flags & SELF_TRADE_BITS) // SELF_TRADE
+
+
+cdef inline uint8_t setting(const Command* command) noexcept:
+    """The Rule of a SET_RULE, or the Limit of a SET_LIMIT.  These commands reuse the fields of an order's record."""
+    return command.side
+
+
+cdef inline int64_t setting_value(const Command* command) noexcept:
+    """The new value of the rule or limit."""
+    return command.price
+
+
+cdef inline int64_t step_start(const Command* command) noexcept:
+    """The lowest price to which the tick size of a SET_RULE applies."""
+    return command.quantity
 
 
 cdef inline bint is_stop(const Command* command) noexcept:
@@ -103,8 +118,8 @@ cdef inline bint _lasts(const Command* command) noexcept:
 
 # --- new orders ------------------------------------------------------------------------------
 
-cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position) noexcept:
-    """``account`` and ``position`` are slots, or 0."""
+cdef inline uint8_t new_order_as_sent(const State* state, uint32_t account) noexcept:
+    """The checks that come before the book supplies a price or a quantity.  ``account`` is a slot, or 0."""
     cdef const Command* command = &state.command
     cdef uint8_t reason = _form_of_new(state)
     if reason:
@@ -116,15 +131,14 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
     cdef const Instrument* instrument = instrument_at(state, command.instrument)
     if not _fits_phase(state, instrument.rules[PHASE]):
         return INSTRUMENT_DELISTED if instrument.rules[PHASE] == DELISTED else NOT_IN_THIS_PHASE
-    cdef bint is_hidden = hidden_peg(state, instrument)
-    if state.attributes.peg and not is_hidden and not _give_pegged_price(state, instrument):
-        return NO_PRICE_FOR_PEG
-    if state.attributes.flags & BY_AMOUNT:
-        reason = _give_quantity(state, instrument, account)
-        if reason:
-            return reason
-    if command.flags & POST_ONLY and not is_hidden:
-        _reprice_post_only(state, instrument, command.side)
+    return 0
+
+
+cdef inline uint8_t completed_order(State* state, uint32_t account, uint32_t position, bint is_hidden) noexcept:
+    """The checks of a new order with its final price and quantity.  ``account`` and ``position`` are slots, or 0."""
+    cdef const Command* command = &state.command
+    cdef const Instrument* instrument = instrument_at(state, command.instrument)
+    cdef uint8_t reason = 0
     cdef int64_t stop = stop_price(state, instrument), valued_at = 0
     if instrument.has_rules or position:
         valued_at = rules.valuation_price(
@@ -274,41 +288,10 @@ cdef inline bint _fits_phase(const State* state, int64_t phase) noexcept:
     return lasting != AT_THE_OPENING or phase in (PRE_OPEN, OPENING_AUCTION)
 
 
-cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) noexcept:
-    """False, and no change, if there is none."""
-    cdef Command* command = &state.command
-    cdef int64_t price = pegs.entry_price(
-        state, instrument, command.side, state.attributes.peg, state.attributes.peg_offset, command.price
-    )
-    price = rules.rounded(state, instrument, command.side, price)
-    command.price = price or command.price
-    return price != 0
-
-
-cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument, uint32_t account) noexcept:
-    """An order by amount is for as much as its budget gets at the best price."""
-    cdef const Assets* assets = &instrument.assets
-    cdef int64_t price = best_price(state, instrument, opposite(state.command.side)), most
-    cdef uint128_t free
-    if not price:
-        return NO_LIQUIDITY
-    state.budget = state.command.quantity
-    if state.budget < price:
-        return QUANTITY_ZERO
-    # If the account has the amount but not the fee on top, the fee comes out of the amount.
-    if assets.base and state.command.side == BUY and state.level >= PAYABLE_ORDERS:
-        free = balance_at(state, names.find_balance(state, account, assets.quote)).free
-        most = money.affordable(assets, fee_rates.charged(state, instrument, account, TAKER_FEE), free, 0, 1)
-        if money.amount_of(assets, 1, state.budget) <= free and price <= most < state.budget:
-            state.budget = most
-    state.command.quantity = state.budget // price
-    return 0
-
-
 # --- commands on open orders -----------------------------------------------------------------
 
-cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
-    """A CANCEL, a REDUCE or a REPLACE, whose order has been found."""
+cdef inline uint8_t amendment_as_sent(const State* state, const Order* order) noexcept:
+    """A CANCEL, a REDUCE or a REPLACE, whose order has been found.  Only a REPLACE has further checks."""
     cdef const Command* command = &state.command
     if command.invalid:
         return _from_gateway(command)
@@ -319,14 +302,14 @@ cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
     if state.attributes.type and not _amends_stop_price(state):
         return TERMS_NOT_ALLOWED
     if command.type == REPLACE:
-        return _form_of_replace(state, order) or _replacement(state, order)
+        return _form_of_replace(state, order)
     if command.flags:
         return INVALID_FLAGS
     if command.type == CANCEL:
         return 0
     if command.quantity <= 0:
         return QUANTITY_NEGATIVE if command.quantity else QUANTITY_ZERO
-    return _reduction(state, order, order.leaves - command.quantity)
+    return reduction(state, order, order.leaves - command.quantity)
 
 
 cdef inline bint _amends_stop_price(const State* state) noexcept:
@@ -340,7 +323,7 @@ cdef inline int64_t _amended_total(const State* state, const Order* order, int64
     return leaves + order.cum if leaves > 0 and state.level >= AMENDED_MINIMUMS else 0
 
 
-cdef inline uint8_t _reduction(const State* state, const Order* order, int64_t leaves) noexcept:
+cdef inline uint8_t reduction(const State* state, const Order* order, int64_t leaves) noexcept:
     cdef const Instrument* instrument = instrument_at(state, order.instrument)
     cdef int64_t total = _amended_total(state, order, leaves)
     if 0 < total < instrument.rules[MIN_QUANTITY]:
@@ -381,17 +364,10 @@ cdef inline uint8_t _form_of_replace(const State* state, const Order* order) noe
     return INVALID_STOP_PRICE if state.attributes.type and book.waits_for(state, order) != terms.stop_price else 0
 
 
-cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
-    """Why the instrument, its book or the account does not take the new price and quantity now."""
-    cdef Command* command = &state.command
+cdef inline uint8_t replacement_terms(const State* state, const Order* order, int64_t leaves) noexcept:
+    """Why the order cannot have the new stop price or ``leaves``, even if the REPLACE only reduces it."""
     cdef const Instrument* instrument = instrument_at(state, order.instrument)
     cdef const Terms* terms = terms_of(state, order)
-    if command.flags & KEEP_PRICE:
-        command.price = order.price
-    if command.flags & KEEP_QUANTITY:
-        command.flags |= QUANTITY_IS_LEAVES
-        command.quantity = order.leaves
-    cdef int64_t leaves = leaves_after(command, order), valued_at
     if state.conditions.flags & ONLY_LOWER and leaves >= order.leaves:
         return QUANTITY_INCREASED if leaves > order.leaves else QUANTITY_UNCHANGED
     if _is_refused_as_reached(state, instrument, state.attributes.stop_price, order.side, order.marks & TAKES_PROFIT):
@@ -401,12 +377,15 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
         return INVALID_DISPLAY_QUANTITY
     if terms.oco_leg and leaves > order.leaves and state.level >= MATCHED_LEGS:
         return INVALID_PARTNER
-    if only_reduces(state, order):
-        return _reduction(state, order, leaves)
-    if rules.is_shut(instrument):
-        return NOT_IN_THIS_PHASE
-    if command.flags & POST_ONLY and order.kind == DISPLAYED:
-        _reprice_post_only(state, instrument, order.side)
+    return 0
+
+
+cdef inline uint8_t completed_replacement(State* state, const Order* order, int64_t leaves) noexcept:
+    """Why the instrument, its book or the account does not take the final price and quantity of a REPLACE."""
+    cdef const Command* command = &state.command
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    cdef const Terms* terms = terms_of(state, order)
+    cdef int64_t valued_at
     cdef uint8_t reason = 0
     if instrument.has_rules or order.position:
         valued_at = rules.valuation_price(
@@ -653,23 +632,13 @@ cdef inline bint is_one_too_many(const State* state, uint32_t account) noexcept:
 
 # --- post-only -------------------------------------------------------------------------------
 
-cdef inline bint _would_take(const State* state, const Instrument* instrument, uint8_t side) noexcept:
+cdef inline bint would_take(const State* state, const Instrument* instrument, uint8_t side) noexcept:
     """Hidden orders do not count, or the answer would tell where they are.  They give way to the order."""
     return level_met(state, instrument, side, key_of(side, state.command.price)) and rules.is_continuous(instrument)
 
 
 cdef inline uint8_t _post_only(const State* state, const Instrument* instrument, uint8_t side) noexcept:
-    return POST_ONLY_WOULD_TRADE if state.command.flags & POST_ONLY and _would_take(state, instrument, side) else 0
-
-
-cdef inline void _reprice_post_only(State* state, const Instrument* instrument, uint8_t side) noexcept:
-    """Give the command the next price at which it does not trade, if the instrument wants that."""
-    cdef int64_t price = state.command.price, other = best_price(state, instrument, opposite(side))
-    # A price that the order may not have stays, and is rejected; so does one that has no such neighbour.
-    if not instrument.rules[REPRICE_POST_ONLY] or rules.allowed(state, instrument, side, price) != price:
-        return
-    if _would_take(state, instrument, side) and (side == BUY or other != INT64_MAX):
-        state.command.price = rules.rounded(state, instrument, side, other - 1 if side == BUY else other + 1) or price
+    return POST_ONLY_WOULD_TRADE if state.command.flags & POST_ONLY and would_take(state, instrument, side) else 0
 
 
 # --- other commands --------------------------------------------------------------------------
@@ -719,8 +688,8 @@ cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
 
 cdef inline bint _is_limit(const State* state) noexcept:
     """Whether the command can set its limit to its value.  An account can have the rates that its instrument could."""
-    cdef uint8_t limit = state.command.side
-    cdef int64_t value = state.command.price
+    cdef uint8_t limit = setting(&state.command)
+    cdef int64_t value = setting_value(&state.command)
     cdef int64_t most = 1 if limit == BLOCKED else UINT32_MAX if limit == GROUP else INT64_MAX
     cdef int fee = fee_rates.replaced_rule(limit)
     if not state.command.instrument:
@@ -731,15 +700,15 @@ cdef inline bint _is_limit(const State* state) noexcept:
 
 
 cdef inline bint _is_rule(const State* state, const Instrument* instrument) noexcept:
-    cdef uint8_t rule = state.command.side
-    cdef int64_t value = state.command.price
+    cdef uint8_t rule = setting(&state.command)
+    cdef int64_t value = setting_value(&state.command)
     if rule in (MAKER_FEE, TAKER_FEE):
         return fits_assets(instrument, rule, value)
     if rule in (CALENDAR, END_DAY):
         return state.level >= TRADING_DAYS and (value == 1 or (value == 0 and rule == CALENDAR))
     if CONTINUOUS_AT <= rule <= CLOSED_AT and value and instrument.rules[CALENDAR]:
         return False
-    return rule == PRICE_STEP or 0 <= value <= _max_of(state.command)
+    return rule == PRICE_STEP or 0 <= value <= _max_of(&state.command)
 
 
 cdef inline bint fits_assets(const Instrument* instrument, int fee, int64_t rate) noexcept:
@@ -749,10 +718,10 @@ cdef inline bint fits_assets(const Instrument* instrument, int fee, int64_t rate
     return 0 <= rate <= money.MILLION
 
 
-cdef inline int64_t _max_of(Command command) noexcept:
+cdef inline int64_t _max_of(const Command* command) noexcept:
     """The highest value of the rule that a command sets, or -1 if it cannot set it so."""
-    cdef uint8_t rule = command.side
-    cdef int64_t phase = command.price
+    cdef uint8_t rule = setting(command)
+    cdef int64_t phase = setting_value(command)
     if rule == PHASE:
         if phase in (CONTINUOUS, PRE_OPEN, OPENING_AUCTION, CLOSING_AUCTION, CLOSED, HALTED, VOLATILITY_AUCTION):
             return phase

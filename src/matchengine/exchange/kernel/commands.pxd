@@ -7,8 +7,8 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, fee_rates, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, tally,
-    triggers,
+    acceptance, auction, book, check, fee_rates, fill_check, lookahead, mass_cancel, match, names, report, reserve,
+    rules, tally, triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
@@ -168,7 +168,7 @@ cdef inline bint _new(State* state) noexcept:
     cdef const Command* command = &state.command
     cdef uint32_t account = names.find_account(state, command.account)
     cdef uint32_t position = names.find_position(state, account, command.instrument)
-    cdef uint8_t reason = check.new_order(state, account, position)
+    cdef uint8_t reason = acceptance.new_order(state, account, position)
     if reason:
         report.rejected(state, reason)
         return False
@@ -288,7 +288,7 @@ cdef inline bint _amend(State* state) noexcept:
     cdef uint8_t kept = SELF_TRADE_BITS if check.has_replace_flag(state, KEEP_SELF_TRADE) else 0
     kept |= POST_ONLY if check.has_replace_flag(state, KEEP_POST_ONLY) else 0
     state.command.flags = command.flags & ~kept | order.description.flags & kept
-    cdef uint8_t reason = check.amendment(state, order)
+    cdef uint8_t reason = acceptance.amendment(state, order)
     if reason:
         report.amendment_rejected(state, order, reason)
     elif command.type == REPLACE:
@@ -370,11 +370,11 @@ cdef inline void _cancel_all(State* state) noexcept:
 
 
 # --- commands of operators -------------------------------------------------------------------
-# The rule or the limit stands in the place of the side, and its value in that of the price.
 
 cdef inline void _set_rule(State* state) noexcept:
-    cdef uint8_t reason = check.set_rule(state), rule = state.command.side
-    cdef int64_t value = state.command.price
+    cdef uint8_t reason = check.set_rule(state)
+    cdef uint8_t rule = check.setting(&state.command)
+    cdef int64_t value = check.setting_value(&state.command)
     if reason:
         report.rejected(state, reason)
         return
@@ -393,7 +393,7 @@ cdef inline void _set_rule(State* state) noexcept:
             instrument.rules[TOP_BID] = instrument.rules[TOP_ASK] = 0
         if rule >= CONTINUOUS_AT:
             rules.plan(state, instrument)
-    elif not rules.add_step(state, instrument, state.command.quantity, value):
+    elif not rules.add_step(state, instrument, check.step_start(&state.command), value):
         report.rejected(state, INVALID_RULE)
     # The prices of hidden orders may be others now.
     if instrument.hidden_orders:
@@ -408,19 +408,21 @@ cdef inline void _set_limit(State* state) noexcept:
         return
     cdef uint32_t slot = names.add_account(state, command.account), position
     cdef Account* account = names.listed_account(state, slot)
+    cdef uint8_t limit = check.setting(command)
+    cdef int64_t value = check.setting_value(command)
     cdef int fee
     if command.instrument:
         position = names.add_position(state, slot, command.instrument)
-        fee = fee_rates.replaced_rule(command.side)
+        fee = fee_rates.replaced_rule(limit)
         if fee:
-            fee_rates.set_own(state, position_at(state, position), fee, command.price)
+            fee_rates.set_own(state, position_at(state, position), fee, value)
         else:
-            names.position_limit(position_at(state, position), command.side)[0] = command.price
+            names.position_limit(position_at(state, position), limit)[0] = value
         reserve.begin_count(state, position)
     else:
-        names.account_limit(account, command.side)[0] = command.price
+        names.account_limit(account, limit)[0] = value
         # Otherwise its open orders could still trade.
-        if command.side == BLOCKED and command.price:
+        if limit == BLOCKED and value:
             mass_cancel.begin(state, slot, 0, 0)
 
 

@@ -22,9 +22,9 @@ cdef struct Quote:
     int64_t key
 
 
-cdef inline Market market_of(const State* state, const Instrument* instrument) noexcept:
+cdef inline PegReferences market_of(const State* state, const Instrument* instrument) noexcept:
     """Only displayed orders count.  Otherwise two hidden ones could follow each other."""
-    cdef Market market
+    cdef PegReferences market
     market.best[0] = 0
     market.best[BUY] = best_price(state, instrument, BUY)
     market.best[SELL] = best_price(state, instrument, SELL)
@@ -44,13 +44,13 @@ cdef inline int64_t entry_price(
     const State* state, const Instrument* instrument, uint8_t side, uint8_t peg, int64_t offset, int64_t limit
 ) noexcept:
     """The price that a pegged order wants when it comes, which its own limit may hold back; 0 if there is none."""
-    cdef Market market = market_of(state, instrument)
+    cdef PegReferences market = market_of(state, instrument)
     cdef int64_t price = _pegged(&market, side, peg, offset)
     return price and key_of(side, max(key_of(side, price), limit_key(side, limit)))
 
 
 cdef inline int64_t key_now(
-    const State* state, const Instrument* instrument, const Market* market, uint8_t side, const Group* group,
+    const State* state, const Instrument* instrument, const PegReferences* market, uint8_t side, const Group* group,
     const Level* level,
 ) noexcept:
     """The key at which the hidden orders of a level trade, or 0 if they do not."""
@@ -65,7 +65,9 @@ cdef inline int64_t key_now(
     return key_of(side, rules.allowed(state, instrument, side, key_of(side, key)))
 
 
-cdef inline Quote first_hidden(State* state, const Instrument* instrument, const Market* market, uint8_t side) noexcept:
+cdef inline Quote first_hidden(
+    State* state, const Instrument* instrument, const PegReferences* market, uint8_t side
+) noexcept:
     """The hidden order that trades first, or NULL: the best price, then the furthest limit, then the earliest."""
     cdef Quote first = Quote(NULL, 0)
     cdef uint32_t slot = instrument.groups[side], visited = 0
@@ -99,7 +101,7 @@ cdef inline bint _precedes(const State* state, const Level* level, Quote other) 
     return terms_of(state, order_at(state, level.first)).turn < terms_of(state, other.order).turn
 
 
-cdef inline int64_t _pegged(const Market* market, uint8_t side, uint8_t peg, int64_t offset) noexcept:
+cdef inline int64_t _pegged(const PegReferences* market, uint8_t side, uint8_t peg, int64_t offset) noexcept:
     cdef int64_t own = market.best[side], other = market.best[opposite(side)], base = 0
     if peg == PEG_PRIMARY:
         base = own

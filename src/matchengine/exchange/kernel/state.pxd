@@ -195,7 +195,7 @@ cdef struct Pools:
     Pool phases, sequences
 
 # The prices from which hidden orders get theirs.
-cdef struct Market:
+cdef struct PegReferences:
     int64_t best[SIDES]
     int64_t last
 
@@ -219,7 +219,7 @@ cdef struct Taker:
     # Keys: its limit; how far the bands, the largest notional and its funds let it go; and the nearest of these and
     # the collar.
     int64_t limit, band, ceiling, funded, reach
-    Market market
+    PegReferences market
     # The price of its first trade, until stops have been compared with it; its others lie between that and the last.
     int64_t first_price
     bint has_traded

@@ -155,7 +155,7 @@ cdef inline bint _match_hidden(State* state, const Instrument* instrument) noexc
     """Let the later one of two hidden orders take, as if it had come just now; whether two have met."""
     if not instrument.groups[BUY] or not instrument.groups[SELL]:
         return False
-    cdef Market market = pegs.market_of(state, instrument)
+    cdef PegReferences market = pegs.market_of(state, instrument)
     cdef Quote taker = pegs.first_hidden(state, instrument, &market, BUY)
     cdef Quote maker = pegs.first_hidden(state, instrument, &market, SELL)
     if taker.order == NULL or maker.order == NULL or taker.key + maker.key > 0:
