@@ -1,8 +1,8 @@
 # cython: auto_pickle=False, binding=False, always_allow_keywords=False
-"""The frequent calls of an order book, compiled.  Each fills one command, and lets the kernel execute it.
+"""The compiled fast path of an order book's frequent calls.  Each fills in one command for the kernel to execute.
 
-Rules of this file.  No argument is refused here.  A call whose arguments are not all plainly right goes, before it has
-changed anything, to the same method of ``PlainCalls``, which has the checks and the errors.
+Rules of this file.  No argument is rejected here.  Unless all its arguments are clearly valid, a call falls back,
+before it has changed anything, to the same method of ``PlainCalls``, which has the validation and the errors.
 """
 
 cimport cython
@@ -40,17 +40,17 @@ cdef object NAMED_SELL = records.SELL
 cdef dict SIDES = arguments.SIDES
 cdef dict SELF_TRADES = arguments.SELF_TRADES
 cdef dict TIMES_IN_FORCE = arguments.TIMES_IN_FORCE
-# All books with one step share its Decimals.
+# Books with the same tick size or lot size share one cache of Decimals.
 cdef object shared_values = lru_cache(maxsize=32)(Values)
 
-# The records of one call.  The attributes count only if they have a type.
+# The records of one call.  The attribute record is sent only if its type is set.
 cdef packed struct Request:
     Attributes attributes
     Command command
 
 
 cdef class CompiledCalls:
-    """The compiled half of :class:`FastCalls`.  The public fields are those that ``PlainCalls`` uses too."""
+    """The compiled half of :class:`FastCalls`.  The public fields are shared with ``PlainCalls``."""
 
     cdef public Lock lock
     cdef public int64_t time
@@ -89,7 +89,7 @@ cdef class CompiledCalls:
     cdef bint _fill_order(
         self, Request* request, uint8_t ord_type, side, quantity, account, cl_ord_id, dict terms
     ) except -1:
-        """Whether all is plainly right, also the price that the request has already."""
+        """Fill in a new order; returns whether all arguments are clearly valid, including the price already set."""
         cdef Command* command = &request.command
         cdef int64_t direction = _side_of(side)
         cdef int64_t owner = _account_of(account)
@@ -165,7 +165,7 @@ cdef class CompiledCalls:
         return result
 
     cdef object _amend(self, Request* request, order, order_id, cl_ord_id, account, new_cl_ord_id):
-        """The order's state, or None if the call is for plain Python."""
+        """The order's new state, or None if the call must fall back to plain Python."""
         cdef State* state = &self.kernel.state
         cdef Command* command = &request.command
         cdef Target target
@@ -184,7 +184,7 @@ cdef class CompiledCalls:
             command.orig_cl_ord_id = row.cl_ord_id
             if order is not None and (command.account != target.account or row.side != target.side):
                 return None
-            # The kernel's reports do not tell a stop price.
+            # The kernel's reports carry no stop price, so stops take the plain path, which looks it up.
             if terms_of(state, row).stop_price or terms_of(state, row).distance:
                 return None
             return self._send(request, new_cl_ord_id)
@@ -221,7 +221,7 @@ cdef class CompiledCalls:
         self._report(reports, self.reader.trades(reports, time), time)
 
     def execute(self, bytes records not None, bytes text not None, /):
-        # The kernel does this in one call, which Ctrl-C cannot leave half done.
+        # One call into the kernel executes the whole command, so Ctrl-C cannot leave it half done.
         cdef Reports reports
         self.kernel.add_texts(text)
         cdef const Command* first = <const Command*> PyBytes_AsString(records)
@@ -261,7 +261,7 @@ cdef class CompiledCalls:
             quote = self._quote()
             ticks = quote.bid if side == BUY else quote.ask
         else:
-            # No other thread can run during this read, so a free lock need not be taken.
+            # The GIL is held throughout this read, so a free lock need not be taken.
             ticks = best_price(state, instrument_at(state, INSTRUMENT), side)
         return self.reader.prices.of(ticks) if ticks else None
 
@@ -310,7 +310,7 @@ cdef struct Quote:
 
 
 cdef inline void _fetch_neighbours(const State* state, const OrderRow* row, uint32_t account) noexcept:
-    """In a large book, each of these is a cache miss, for which the kernel would wait in turn."""
+    """Prefetch what an amendment touches: in a large book, the kernel would take these cache misses one by one."""
     fetch_bucket(&state.orders_by_name, names.code_of(state, account, row.cl_ord_id))
     prefetch(&state.orders_by_name.links[slot_of(state, row)])
     prefetch(&order_at(state, row.place.before).place)
@@ -335,7 +335,8 @@ cdef bytes _answer_of(Reports reports, int64_t time):
 # --- arguments -------------------------------------------------------------------------------
 # A function that fills a record returns whether its arguments are plainly right.
 
-# How a call names an order: by ``cl_ord_id`` if that is not 0.  ``side`` is known only from an Order.
+# The order that a call refers to: by ``cl_ord_id`` if it is set, or else by ``order_id``.  Only an Order gives
+# ``side``.
 cdef struct Target:
     int64_t order_id, account, side
     uint64_t cl_ord_id
@@ -417,14 +418,14 @@ cdef bint _fill_target(Target* target, order, order_id, cl_ord_id, account) exce
 
 
 cdef inline const OrderRow* _row_of(const State* state, const Target* target) noexcept:
-    """Row 0 if the order is not open."""
+    """The order's row, or the empty row 0 if the order is not open."""
     if target.cl_ord_id:
         return order_at(state, names.find_order(state, target.account, target.cl_ord_id))
     return order_at(state, names.find_order_id(state, target.order_id))
 
 
 cdef uint64_t _client_id_of(value) except? 0:
-    """0 for what is not plainly right."""
+    """The engine's number for a client id, or 0 if the value is not clearly valid."""
     cdef int64_t whole = whole_of(value)
     if whole != UNCLEAR:
         return whole

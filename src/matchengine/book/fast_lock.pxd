@@ -4,7 +4,7 @@ cimport cython
 @cython.final
 cdef class Lock:
     cdef bint is_held
-    # A lock of the system for each waiting thread, the oldest first.
+    # One OS-level lock for each waiting thread, the longest-waiting first.
     cdef list gates
 
     cdef int acquire(self) except -1

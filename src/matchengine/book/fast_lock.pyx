@@ -1,8 +1,8 @@
 # cython: auto_pickle=False
-"""A lock that costs compiled code next to nothing while no thread waits.
+"""A lock that costs compiled code almost nothing while it is uncontended.
 
-Rules of this file.  The interpreter's lock guards the fields, so nothing that can run Python code stands between a
-look at them and the change that follows.  The lock passes to the oldest waiting thread without being free in between.
+Rules of this file.  The GIL protects the fields, so nothing that can run Python code may come between reading a field
+and changing it.  On release, the lock is handed directly to the longest-waiting thread, and is never free in between.
 """
 
 cimport cython
@@ -12,7 +12,7 @@ import threading
 
 @cython.final
 cdef class Lock:
-    """For ``with``, as ``threading.Lock``.  Ctrl-C ends a wait."""
+    """A context manager like ``threading.Lock``.  Ctrl-C interrupts a wait."""
 
     def __cinit__(self):
         self.gates = []
@@ -41,7 +41,7 @@ cdef class Lock:
     cdef int _wait(self) except -1:
         gate = threading.Lock()
         gate.acquire()
-        # Making the gate may have started the garbage collector, and let the holder finish.
+        # Allocating the gate may have run the garbage collector, and so let the holder run and release the lock.
         if not self.is_held:
             return 0
         self.gates.append(gate)

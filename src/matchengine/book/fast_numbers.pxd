@@ -5,12 +5,12 @@ from libc.stdint cimport int64_t
 from matchengine.exchange.kernel.records cimport uint128_t
 
 cdef enum:
-    # In the place of a number: the argument is not plainly right, so plain Python has to look at it.
+    # Returned instead of a number if an argument is not clearly valid, so that plain Python must check it.
     UNCLEAR = -1
     # A power of two.
     SHARED_DECIMALS = 1024
 
-# A Decimal that was made lately, and its number of steps.  It owns a reference.
+# A cache entry: a recently created Decimal, and its number of steps.  The entry owns a reference.
 cdef struct Shared:
     int64_t count
     PyObject* decimal
@@ -43,7 +43,7 @@ cdef class Values:
     cdef int64_t max_exact
     cdef object step
     cdef bint is_step_one
-    # By the low bits of their counts.
+    # A direct-mapped cache, indexed by the low bits of the count.
     cdef Shared shared[SHARED_DECIMALS]
 
     cdef object of(self, int64_t count)

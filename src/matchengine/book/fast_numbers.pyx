@@ -1,8 +1,8 @@
 # cython: auto_pickle=False
-"""The conversions of ``scales.py``, compiled, with equal results.
+"""The conversions of ``scales.py``, compiled, with the same results.
 
-Rules of this file.  Only the exact types of Python and NumPy are converted, so no code of the caller runs here.  All
-else is UNCLEAR, and so is each value that plain Python refuses.
+Rules of this file.  Only Python's and NumPy's own types are converted, not their subclasses, so none of the caller's
+code runs here.  Any other type gives UNCLEAR, and so does every value that plain Python rejects.
 """
 
 cimport cython
@@ -25,20 +25,20 @@ from matchengine.book import scales
 cdef enum:
     # The kinds of NumPy's scalars.
     OTHER = 0, WHOLE = 1, DOUBLE = 2, SINGLE = 3, TEXT = 4
-    # So many digits fit into 128 bits, also with all decimals of a scale after them.
+    # This many digits fit into 128 bits, even when scaled by the maximum number of decimals.
     MAX_DIGITS = 20
 
 cdef object DECIMAL = Decimal
 cdef object multiply = scales.EXACT.multiply
 cdef double FLOAT_SLACK = scales.FLOAT_SLACK
 cdef double MAX_FLOAT_SLACK = scales.MAX_FLOAT_SLACK
-# By type.  It is empty until the program has imported NumPy.
+# The kind of each NumPy scalar type, by the type's id.  Empty until the program has imported NumPy.
 cdef dict NUMPY_KINDS = {}
 
 
 @cython.final
 cdef class Counts:
-    """The number of steps in a caller's value, which is at least 1, or UNCLEAR."""
+    """Converts a caller's value to a number of ticks or lots, which is at least 1, or to UNCLEAR."""
 
     def __cinit__(self, scale):
         self.scale = scale
@@ -84,13 +84,13 @@ cdef class Counts:
         try:
             characters = PyUnicode_AsUTF8AndSize(text, &size)
             count = self._of_digits(characters, size)
-            # A number may also have an exponent, a sign, spaces, or many zeros.
+            # Fall back to the plain parser for an exponent, a sign, spaces, or many zeros.
             return self.scale.count("", text) if count == UNCLEAR else count
         except ValueError:
             return UNCLEAR
 
     cdef int64_t _of_digits(self, const char* text, Py_ssize_t size) noexcept:
-        """Of digits with at most one point."""
+        """Parse a string of digits with at most one decimal point."""
         cdef uint128_t units = 0
         cdef int missing_decimals = self.decimals
         cdef bint is_after_point = False
@@ -119,7 +119,7 @@ cdef class Counts:
 
 @cython.final
 cdef class Values:
-    """What a caller gets for a number of steps: a Decimal, or the nearest float."""
+    """Converts a number of ticks or lots to the caller's type: a Decimal, or the nearest float."""
 
     def __cinit__(self, scale, bint has_floats):
         self.plain = scale.results(floats=has_floats)
@@ -171,7 +171,7 @@ cdef int64_t whole_of(value) except? -2:
 
 
 cdef str text_of(value):
-    """None for all that is not a text."""
+    """The value as a str, or None if it is not a Python or NumPy string."""
     if type(value) is str:
         return value
     return str(value) if _numpy_kind(value) == TEXT else None

@@ -1,7 +1,7 @@
 # cython: auto_pickle=False, boundscheck=False, wraparound=False
-"""Makes a book's records from the kernel's own memory, with the results of ``plain_answers.py`` and ``reports.py``.
+"""Builds a book's records straight from the kernel's memory, like ``plain_answers.py`` and ``reports.py``.
 
-Rules of this file.  The caller holds the book's lock, so the kernel's rows and reports stay where they are.
+Rules of this file.  The caller holds the book's lock, so the kernel's rows and reports cannot move during a read.
 """
 
 cimport cython
@@ -25,7 +25,7 @@ cdef object OrderReport = records.Report
 cdef object PriceLevel = records.PriceLevel
 cdef object Depth = records.Depth
 cdef tuple NAMED_SIDES = plain_answers.NAMED_SIDES
-# By the byte of a report.
+# These tables are indexed by a one-byte field of a report.
 cdef tuple STATUSES = tuple(map(plain_answers.STATUSES.get, range(256)))
 cdef tuple REASON_NAMES = tuple(map(plain_answers.REASON_NAMES.get, range(256)))
 cdef tuple TYPES = tuple(map(REPORT_TYPES.get, range(256)))
@@ -33,7 +33,7 @@ cdef tuple TYPES = tuple(map(REPORT_TYPES.get, range(256)))
 
 @cython.final
 cdef class Reader:
-    """Knows what the numbers of one kernel mean to the caller."""
+    """Converts one kernel's ticks, lots and ids into the values that the caller sees."""
 
     def __cinit__(self, Kernel kernel not None, Values prices not None, Values quantities not None):
         self.kernel = kernel
@@ -41,7 +41,7 @@ cdef class Reader:
         self.quantities = quantities
 
     cdef object order(self, Reports reports, tuple trades):
-        """The last state of the order that the first report is about."""
+        """The final state of the order that the first report refers to."""
         if not reports.count:
             raise ValueError("answer: it has no report")
         cdef const Report* own = reports.first + reports.count - 1
@@ -67,7 +67,7 @@ cdef class Reader:
         return () if trades is None else tuple(trades)
 
     cdef int add_reports(self, list taken, Reports reports, tuple trades, int64_t time) except -1:
-        """For reports of which none is about a stop."""
+        """Append a ``Report`` to ``taken`` for each report about an order.  None of the orders may be a stop."""
         cdef const Report* report
         cdef Py_ssize_t fills = 0
         cdef uint64_t name
@@ -79,7 +79,7 @@ cdef class Reader:
                 trade = trades[fills // 2]
                 fills += 1
             reason = REASON_NAMES[report.reason]
-            # A rejected amendment has the id that it asked for, and the order keeps its own.
+            # A rejected amendment's ClOrdID is the id that it requested.  The order still has the OrigClOrdID.
             name = report.orig_cl_ord_id if report.exec_type == EXEC_CANCEL_REJECTED else report.cl_ord_id
             order = self._order(report, STATUSES[report.ord_status], None if report.leaves_qty else reason, name, ())
             taken.append(OrderReport(order, TYPES[report.exec_type], trade, time, reason))

@@ -24,7 +24,7 @@ from matchengine.exchange.kernel.state cimport State, key_of
 from matchengine.book.commands import INSTRUMENT as BOOK_INSTRUMENT
 
 cdef uint32_t INSTRUMENT = BOOK_INSTRUMENT
-#: Floats hold every whole number up to this.
+#: A float represents every integer up to this exactly.
 cdef uint64_t MAX_EXACT_FLOAT = 1ULL << 53
 
 # The step of a scale is units / divisor.  The divisor is at most 10^18, which a float holds exactly.
@@ -107,7 +107,7 @@ cdef void _release(SideArrays* arrays) noexcept:
 
 
 cdef inline double _nearest_float(uint128_t count, Step step) except -1:
-    """A division rounds only once, of two exact floats as of Python's integers."""
+    """Round only once, by dividing either two exact floats or two Python integers."""
     if count <= MAX_EXACT_FLOAT and count * step.units <= MAX_EXACT_FLOAT:
         return <double> <int64_t> (count * step.units) / <double> step.divisor
     return integer_of(count) * <object> step.units / <object> step.divisor
@@ -120,7 +120,7 @@ cdef class RowRunner:
     cdef DepthWriter writer
     cdef Py_buffer commands, times
     cdef Py_ssize_t row_count
-    # The bytes that go before the command of each row, or None.
+    # For each row, the attribute record that precedes its command; None if no row has one.
     cdef list attributes
     cdef int64_t time
 
@@ -164,12 +164,12 @@ cdef class RowRunner:
         return reports
 
     cdef int _pass_on_time(self) except -1:
-        # Ctrl-C could interrupt a method of the engine, and leave the engine's clock behind the kernel's.
+        # Set the field directly: Ctrl-C could interrupt a method, and leave the engine's clock behind the kernel's.
         self.engine._time = self.time
         return 0
 
     cdef Py_ssize_t _end_of_group(self, Py_ssize_t start, Py_ssize_t end) noexcept:
-        """The kernel prefetches the orders of the commands that it gets together."""
+        """Group rows with the same time, because the kernel prefetches the orders of the commands in one call."""
         cdef const int64_t* times = <const int64_t*> self.times.buf
         cdef Py_ssize_t after = start + 1
         if self.writer is None and self.attributes is None:
