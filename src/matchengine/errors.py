@@ -154,7 +154,10 @@ class SessionClosedError(SessionExpiredError):
 
 
 class SessionRefusedError(MatchEngineError):
-    """The cluster refuses to serve this session, and executed nothing further; the message says why."""
+    """The cluster refuses to serve this session; the message says why.
+
+    Commands that were in flight may or may not have taken effect.
+    """
 
 
 class WrongClusterError(MatchEngineError):
