@@ -82,7 +82,7 @@ def set_up_services(root):
         START_NODE,
         without(block_with("instrument add").changed(ONE_NODE), "member add"),
         without(block_with("/web.env").changed(ONE_NODE | {" --now": "", "10.0.1.2": "127.0.0.1"}), "https", "nginx"),
-        f"({block_with('access key').text}) >key.txt",
+        f"({block_with('runuser -u matchengine').text}) >key.txt",
         STOP_NODE,
         "systemctl enable trader",
     ]
