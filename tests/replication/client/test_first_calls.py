@@ -157,6 +157,19 @@ async def test_a_refused_session_is_asked_for_again(memory_cluster):
         assert cluster.recorder.commands == [b"x"]
 
 
+async def test_a_refused_renewal_is_asked_for_again(memory_cluster):
+    async with memory_cluster(1, limits=SessionLimits(sessions=1)) as cluster, Client(address(cluster)) as client:
+        cluster.apply(close_envelope(client.session.session_id))
+        with pytest.raises(SessionExpiredError):
+            await client.apply(b"lost")
+        async with Client(address(cluster)):
+            for _ in range(2):
+                with pytest.raises(SessionRefusedError):
+                    await client.apply(b"refused")
+        assert await client.apply(b"x") == b"did x"
+        assert cluster.recorder.commands == [b"x"]
+
+
 @pytest.mark.parametrize("window", [1, 2])
 async def test_a_loop_of_submits_stops_at_the_end_of_its_session(memory_cluster, window):
     async def submit_all(client, futures):

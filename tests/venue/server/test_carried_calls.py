@@ -305,3 +305,16 @@ async def test_a_call_counts_once_against_its_clients_rate_and_memory(venue, mon
         monkeypatch.setattr(quotas.CallLimits, "begin", note)
         await at.deposit()
         assert counted == [(0, False)]
+
+
+async def test_a_deposit_waits_for_the_last_of_the_definitions_before_it(venue, proposed):
+    async with venue() as at:
+        euro = asyncio.create_task(at.client.add_asset("EUR", 0))
+        await until(lambda: at.backend.held)
+        calls = [asyncio.create_task(at.client.add_asset("CHF", 0)), at.deposit(asset="CHF")]
+        await until(lambda: len(proposed) == 2 and at.commands.in_flight == 3)
+        at.backend.release(1)
+        await euro
+        await at.total()  # a round trip, during which the deposit could run
+        at.release()
+        assert await outcomes(*calls) == [None, None]
