@@ -72,11 +72,12 @@ try:
 except ImportError:
     IS_COMPILED = False
 
-#: Commands and fills per step.  The largest batch of orders nearly always fits, because a node pauses between steps.
+#: The work budget of one step, in commands and fills.  A node pauses between steps, which adds latency, so the budget
+#: is large enough for the kernel to execute nearly any batch of orders in one step.
 _WORK: Final = 8192
 #: The work budget of the fast path, which answers a small batch at once instead of in steps.
 _LITTLE_WORK: Final = _WORK // 8
-#: Rule changes from calendars that are applied per step.
+#: Maximum number of rule changes from calendars that one step applies.
 _SETTINGS_AT_ONCE: Final = 64
 #: Accounts that are checked per step while a snapshot is loaded.
 _ACCOUNTS_AT_ONCE: Final = 8192
@@ -97,11 +98,11 @@ _Steps: TypeAlias = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
 class MatchingEngine(EngineQueries):
-    """Price-time priority over several instruments, at the feature level ``level``.
+    """Matches the orders of several instruments in price-time priority, at the feature level ``level``.
 
-    The cost of a query grows with the size of its result; a depth query costs per price level, not per order.  ``seed``
-    seeds the kernel's hash tables.  If it is secret, clients cannot choose ids that collide.  Answers and state do not
-    depend on it.  ``is_recorded`` says whether the engine produces book updates and full reports.
+    The cost of most queries grows with the size of the result; a depth query costs per price level, not per order.
+    ``seed`` seeds the kernel's hash tables.  If it is secret, clients cannot choose ids that collide.  Answers and
+    state do not depend on it.  ``is_recorded`` says whether the engine produces book updates and full reports.
 
     The kernel executes the levels from :data:`~.levels.KERNEL_LEVEL` on, if it is compiled and ``kernel`` is True.
     Otherwise the reference book does.  If an exception interrupts a state change, the engine raises RuntimeError until
@@ -118,11 +119,11 @@ class MatchingEngine(EngineQueries):
         self._time = 0
         self._table = InstrumentTable()
         self._treasury = Treasury()
-        #: Which accounts traders may act for.
+        #: The accounts that each trader may act for.
         self.grants = Grants()
         #: Which gateway owns each client session, and the session's sequence numbers.
         self.gateway_sessions = GatewaySessions()
-        #: When instruments trade.
+        #: The trading calendars, which schedule the phases of instruments.
         self.calendars = Calendars()
         #: A node-local counter that rises whenever the listings may have changed, so that watchers know to re-read
         #: them.
@@ -132,7 +133,8 @@ class MatchingEngine(EngineQueries):
     def _new_books(self, level: int) -> Books:
         if self._has_kernel and level >= levels.KERNEL_LEVEL:
             return compiled.Kernel(level, self._seed, self._is_recorded)
-        # Most programs never use the reference book, and it would add a tenth to the time that importing a book takes.
+        # Imported late: most programs never use the reference book, and it would add a tenth to OrderBook's import
+        # time.
         from matchengine.exchange.reference.books import ReferenceBooks  # noqa: PLC0415
 
         return ReferenceBooks(level, self._seed, self._is_recorded)
@@ -194,11 +196,12 @@ class MatchingEngine(EngineQueries):
         Until the last step no other method may be called, because a command may be executed only in part.  If an
         execution is not finished, only :meth:`restore` makes the engine usable again.
 
-        With ``granted``, a report is in the answer only if its account is in these ranges or sent the command.
+        With ``granted``, a report is in the answer only if its account is in these ranges or sent the command.  The
+        answer to an operator's batch of rules is never filtered.
         """
         self._require_sound()
         if batch and batch[0] > layout.VERSION:
-            # A rejection would be a result too, and would differ from the result on replicas that know the version.
+            # Do not reject the batch: replicas that know the version will execute it, and this one would diverge.
             raise layout.NewerLayoutError(
                 f"batch: layout version {batch[0]} is above {layout.VERSION}, the newest known here"
             )
@@ -273,7 +276,10 @@ class MatchingEngine(EngineQueries):
         yield reports, answer
 
     def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None, None, None]:
-        """Apply rule changes ahead of the current batch, whose notices get the reports; None only advances time."""
+        """Apply rule changes ahead of the current batch.  Their reports become notices of that batch.
+
+        A None among ``settings`` changes no rule, and only lets the books process the timed events that are due.
+        """
         for place, setting in enumerate(settings, 1):
             # One batch per change: the next change depends on the resulting phase, and every notice must have the
             # command position 0.
@@ -310,7 +316,7 @@ class MatchingEngine(EngineQueries):
         return CalendarContext(self._level, self._time, self._books, phase_of, self.futures.markets)
 
     def _orders_in(self, batch: bytes, kind: int, count: int) -> bytes | None:
-        """The header and the command records of a batch, or None if it has none or is malformed."""
+        """The header and the command records of a batch; None if the batch is administrative or malformed."""
         end = BATCH_HEADER_BYTES + count * COMMAND_BYTES
         if kind == layout.KIND_ORDERS or (kind == layout.KIND_RULES and self._has_only_rules(batch)):
             return batch if end == len(batch) else None
@@ -385,7 +391,10 @@ class MatchingEngine(EngineQueries):
     # --- the outputs of the last batch; each can be taken once ---------------------------------
 
     def take_notices(self) -> tuple[bytes, ...]:
-        """Reports of time-driven events, such as expiries, ahead of the last batch; in an answer's form, or empty."""
+        """The reports of events that ran before the last batch's commands, such as expiries and phase changes.
+
+        They are packed and chunked like an answer.  The result is empty if there were no such events.
+        """
         notices, self._outcome.notices = self._outcome.notices, ()
         return notices
 
@@ -447,7 +456,7 @@ class MatchingEngine(EngineQueries):
         return number, reason
 
     def _relist(self, definition: bytes, action: int) -> Generator[None, None, tuple[int, Reason]]:
-        """Change or delist the instrument that has the symbol of a definition."""
+        """Change or delist the instrument whose symbol the definition names."""
         wanted = parse_definition(definition, len(self._table) + 1)
         if wanted is None or action not in (Listing.CHANGE, Listing.DELIST):
             return 0, Reason.INVALID_INSTRUMENT
@@ -471,7 +480,8 @@ class MatchingEngine(EngineQueries):
         if named is not None and (named := self._treasury.assets.fitted(named, wanted)) is None:
             return 0, Reason.UNITS_DO_NOT_FIT
         units = ratios(listed, wanted)
-        # Orders in flight carry the old instrument number, so they are rejected rather than read in the new units.
+        # The instrument gets a new number, so that orders in flight, which carry the old number, are rejected rather
+        # than read in the new units.
         if not (yield from self._books.replace_instrument(listed.number, units, self._time)):
             return 0, Reason.UNITS_DO_NOT_FIT
         if named is not None:
@@ -516,7 +526,11 @@ class MatchingEngine(EngineQueries):
     # --- the state as a whole ----------------------------------------------------------------
 
     def raise_level(self, level: int) -> None:
-        """Put a higher feature level in force.  If the kernel takes over, it does so in the next batch's steps."""
+        """Put a higher feature level in force.
+
+        If the kernel takes over from the reference book at this level, the state moves during the next batch's steps,
+        or at once if no order was ever accepted.
+        """
         self._require_sound()
         if not self._level <= level <= levels.NEWEST_LEVEL:
             raise ValueError(f"level {level} is not one from {self._level} to {levels.NEWEST_LEVEL}")
@@ -545,9 +559,11 @@ class MatchingEngine(EngineQueries):
         self._must_change_over = False
 
     def state_hash(self) -> bytes:
-        """SHA-256 of instruments, open orders in price-time order, and counters.
+        """SHA-256 of the replicated state: instruments, rules, accounts, money, open orders and counters.
 
-        Equal commands give an equal hash.  Without contracts, it does not depend on batching or on timestamps.
+        Exchange time itself is not hashed.  So the same commands give the same hash however they were batched and
+        timestamped, unless they use features that depend on time, such as expiries, schedules, rate limits or
+        contracts.
         """
         return self.begin_state_hash()()
 
@@ -647,7 +663,11 @@ class MatchingEngine(EngineQueries):
         return in_books + len(self.futures.conditional_orders), last_order_id, last_trade_id
 
     def reasons(self) -> dict[Reason, int]:
-        """Counts of rejections and unsolicited cancels since the last restore, by reason."""
+        """The number of reports with each reason since the last restore.
+
+        These are mostly rejections and unsolicited cancels, but auction fills carry a reason too.  A batch that is
+        rejected as a whole is not counted.
+        """
         counts = self._earlier_reasons + Counter(self._books.reasons()) + Counter(self._house.reasons())
         return {Reason(reason): count for reason, count in sorted(counts.items())}
 
@@ -681,8 +701,8 @@ class BatchExecution:
             raise
         if done is None:
             return None
-        # Run the generators to their end.  Python closes a suspended one with an exception, which costs more than an
-        # order.
+        # Run the generators to their end.  Python closes a suspended generator by raising an exception in it, which
+        # takes longer than matching an order.
         next(self._steps, None)
         self.reports, answer = done
         return answer

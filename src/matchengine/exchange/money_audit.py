@@ -28,7 +28,7 @@ from matchengine.exchange.types import (
 #: account, asset, free, locked, reserved
 BalanceRow: TypeAlias = tuple[int, int, int, int, int]
 
-#: The distance of a trailing stop may be in hundredths of a percent.
+#: 100 % in hundredths of a percent, the unit of a trailing stop's distance if that is a percentage.
 _WHOLE_PRICE: Final = 10_000
 _OPEN: Final = (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED)
 _FROM_OUTSIDE: Final = (MovementKind.DEPOSIT, MovementKind.WITHDRAWAL_POSTED, MovementKind.FUTURES_TRANSFER)
@@ -74,15 +74,15 @@ class MoneyAudit:
 
     It raises ImbalanceError, and is unusable afterwards, unless all of these invariants hold:
 
-    - In each asset, all accounts together have the deposits less the posted withdrawals and the transfers to futures.
-    - What is locked is the holds of open orders plus the reserved withdrawals.
-    - Nothing is negative.
-    - The movements add up to the balances, and those of a fill are its price and quantity.
+    - In each asset, the sum of all balances equals the deposits less posted withdrawals and net transfers to futures.
+    - A locked balance equals the holds of open orders plus the reserved withdrawals.
+    - No balance is negative.
+    - The movements add up to the balances, and a fill's movements match its price and quantity.
 
-    Reports do not show the hold price of a market buy in an auction, or of a trailing buy without a limit that was
-    amended or predates the audit.  While an account has such an order, it may have more locked than the audit computes.
-    Nor do reports show how an order's fees were rounded, so the hold of a partly filled buy is checked to within one
-    unit.
+    Reports do not always show the price at which a buy without a limit holds funds.  That price is unknown for a market
+    buy in an auction, and for a trailing stop that was amended or predates the audit.  While an account has such an
+    order, it may have more locked than the audit computes.  Nor do reports show how an order's fees were rounded, so
+    the hold of a partly filled buy is checked to within one unit.
 
     ``assets(instrument)`` returns an instrument's assets as they are after the batch that is being fed.
     """
@@ -105,7 +105,8 @@ class MoneyAudit:
             self.totals[asset] += free + locked
         for each in orders:
             if assets := self._assets(each.instrument):
-                # A trailing buy's stop price can only have fallen since its hold was placed, so it is a lower bound.
+                # Once a buy stop trails, its stop price only falls, so take that price as a lower bound on the hold
+                # price.
                 price = each.price or each.stop_price
                 is_priced = bool(each.price or (price and not each.trail))
                 order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True)
@@ -134,7 +135,7 @@ class MoneyAudit:
         return count
 
     def compare(self, balances: Iterable[BalanceRow]) -> None:
-        """Compare all balances after the last batch with the audit's, to catch changes that had no report."""
+        """Compare the exchange's balances after the last batch with the audit's own, to catch unreported changes."""
         found = dict.fromkeys(self._balances, (0, 0, 0)) | {row[:2]: row[2:] for row in balances}
         for (account, asset), (free, locked, reserved) in found.items():
             self._check_balance(account, asset, free, locked)
@@ -153,7 +154,8 @@ class MoneyAudit:
         if report.exec_type == ExecType.TRADE:
             self._last_prices[report.instrument] = report.last_px
         if own := report.balance:
-            # A market buy holds nothing when it is triggered, whatever an auction may hold for it later.
+            # A buy stop without a limit releases its hold when it triggers.  An auction may place a new hold later, but
+            # at this report the hold is known to be 0.
             triggered = self._orders.get(report.order_id) if report.exec_type == ExecType.TRIGGERED else None
             priced = int(triggered is not None and not triggered.is_priced)
             self._check_balance(report.account, own.asset, own.free, own.locked, priced)

@@ -1,7 +1,7 @@
 """Packs and unpacks the batches about money, and their answers; docs/specifications/layout.md has the bytes.
 
-Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field, and bytes that do not have
-the layout, raise ValueError.  Only the exchange checks whether a request is valid.
+Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field raises ValueError, and so do
+malformed bytes.  This module checks only the form of a request; the exchange decides whether to accept it.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 MAX_REQUESTS: Final = (MAX_BATCH_BYTES - BATCH_HEADER_BYTES) // REQUEST.size
 #: The kinds of requests that end a withdrawal, and have no number of their own.
 ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
-#: Assets are numbered from 1, so a request for this asset consumes its request number without moving any money.
+#: An asset number that never exists.  A request for it is refused, and so consumes its request number without moving
+#: any money.
 NO_ASSET: Final = 0
 
 
@@ -155,7 +156,7 @@ def _check_kind(kind: int) -> None:
 
 
 def pack_funding(requests: Sequence[FundingRequest], *, all_or_nothing: bool = False) -> bytes:
-    """The batch of requests, each of which has an outcome."""
+    """The batch that executes these funding requests.  Its answer has one outcome per request."""
     if len(requests) > MAX_REQUESTS:
         raise ValueError(f"requests: {len(requests)} are more than the {MAX_REQUESTS} of a batch")
     kind = KIND_FUNDING_GROUP if all_or_nothing else KIND_FUNDING
@@ -191,8 +192,8 @@ def unpack_funding_group(body: bytes) -> list[FundingRequest]:
 def pack_bust(fills: Sequence[FullReport], cover: int | None = None, orders: Sequence[FullReport] = ()) -> bytes:
     """The batch that busts a trade: ``fills`` are its two full reports, as the journal has them.
 
-    The account ``cover`` pays what a party or the fee account cannot.  ``orders`` needs level 8, and has the last
-    report of each of the two orders, if that is known.
+    The account ``cover`` makes up any shortfall of a party or of the fee account.  ``orders`` has the last reports of
+    the trade's two orders, as far as they are known; it must be empty below level 8.
     """
     _check_numbers(32, cover=cover or 0)
     head = pack_batch_header(KIND_BUST, 1) + _COVER.pack(cover is not None, cover or 0)
@@ -230,7 +231,8 @@ class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
     has to use next.  ``is_repeat`` means that the request was a retry: this is its original outcome, and nothing has
     changed.  ``account``, ``asset`` and ``amount`` repeat the funding request, or the withdrawal that it posts or
     voids.  With INSUFFICIENT_FUNDS, for a bust too, the account needs ``amount`` and has only ``available``.  From
-    level 8 on, funds held by the account's orders count as available for a bust.
+    level 8 on, a bust counts the funds held by an account's orders as available, unless that account is covering
+    another's shortfall.
     """
 
     reason: int

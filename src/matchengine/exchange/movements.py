@@ -1,9 +1,9 @@
 """Turns full reports into ledger rows, which feeds, statements, exports and the audit all use.
 
 Rules of this file.  An account's rows in an asset add up to its balance, free plus locked.  The rows with one trade id
-add up to 0 in each asset, and so do the two rows of a transfer.  The other side of a deposit or a posted withdrawal is
-its source, and the other side of a transfer to futures is the futures wallet.  An order's hold is not a movement: it
-only shifts funds between free and locked.
+add up to 0 in each asset, and so do the two rows of a transfer.  A deposit, a posted withdrawal and a transfer to or
+from a futures wallet have no offsetting row, because the money enters or leaves the spot balances.  An order's hold is
+not a movement: it only shifts funds between free and locked.
 """
 
 from __future__ import annotations
@@ -54,8 +54,8 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 def movements(report: FullReport) -> list[Movement]:
     """The rows of a report, in their order; most reports have none.
 
-    A fill or a bust report has a row for the amount paid, a row for the amount received, and a row for the fee unless
-    that is 0.  A report of the type MOVEMENT has one row.
+    In an instrument with assets, a fill or a bust report has a row for the amount paid, a row for the amount received,
+    and a row for the fee unless that is 0.  A report of the type MOVEMENT has one row, unless it is a futures event.
     """
     if report.balance is not None and report.settlement is not None:
         return _settled(report, report.balance, report.settlement)

@@ -16,7 +16,7 @@ from matchengine.exchange.types import OrdType, Phase, TimeInForce
 class AcceptedOrders(msgspec.Struct, frozen=True):
     """The order types and times in force that a phase accepts; with no types, orders can only be cancelled or reduced.
 
-    From level 7 on, ``market_times_in_force`` alone decides whether a market order is accepted.
+    From level 7 on, a market order is checked against ``market_times_in_force`` instead of the other two fields.
     """
 
     ord_types: frozenset[OrdType]

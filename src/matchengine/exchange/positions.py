@@ -13,8 +13,8 @@ from matchengine.exchange.types import MAX_INT64, WHOLE_RATE, Side, Unit
 
 #: The largest sum that a conversion to other units may produce.  It leaves headroom for any possible number of trades.
 _MAX_SUM: Final = 2**160 - 1
-#: The unit and the maximum of each field that a change of tick size or lot size converts.  Fees paid in assets need no
-#: conversion.
+#: The unit and the maximum of the fields that a change of tick size or lot size converts.  ``fees`` is converted
+#: separately, because of its rounding, and fees paid in assets need no conversion.
 _FIELDS: Final = {
     "bought": (Unit.LOTS, _MAX_SUM),
     "bought_amount": (Unit.AMOUNT, _MAX_SUM),

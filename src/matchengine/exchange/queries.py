@@ -8,7 +8,7 @@ import msgspec
 
 from matchengine.exchange.types import WHOLE_RATE, TimeInForce
 
-#: (price, quantity, number of orders).  The quantity is a sum and may exceed 2^63 - 1.
+#: A price level: (price, quantity, number of orders).  The quantity is a sum and may exceed 2^63 - 1.
 Level: TypeAlias = tuple[int, int, int]
 
 
@@ -20,8 +20,8 @@ class OpenOrder(msgspec.Struct, frozen=True, gc=False):
 
     A DAY order's ``expire_time`` is the end of the trading day, if that is known.  ``trail`` is the distance of a
     trailing stop: ticks if positive, hundredths of a percent if negative.  ``activation_price`` is 0 once the stop has
-    started to trail.  Only orders outside the displayed book keep ``self_trade``.  ``partner`` is the order id of the
-    other OCO leg.
+    started to trail.  ``self_trade`` is the self-trade prevention of an untriggered stop or a hidden order, and 0 for a
+    displayed order.  ``partner`` is the order id of the other OCO leg.
     """
 
     order_id: int
@@ -74,8 +74,8 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     """What an account has bought and sold in an instrument, the fees, and its limits there (0: none).
 
     Amounts are in ticks times lots, and sums may exceed 64 bits.  ``fees`` totals the fees of fills in an instrument
-    without assets, rounded up by ``fee_rounding`` millionths.  ``quote_fees`` totals the fees paid in the quote asset,
-    less rebates, in that asset's smallest unit.
+    without assets.  That total is rounded up, and ``fee_rounding`` says by how many millionths.  ``quote_fees`` totals
+    the fees paid in the quote asset, less rebates, in that asset's smallest unit.
     """
 
     bought: int
@@ -88,11 +88,11 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_position: int
     quote_fees: int = 0
     fee_rounding: int = 0
-    #: Like ``quote_fees``, in the base asset.  Totalled only if the first fill came at the level PROFIT_TOTALS or
-    #: later.
+    #: Like ``quote_fees``, in the base asset.  Totalled only if ``has_base_fees``, which means that the position's
+    #: first fill came at the level PROFIT_TOTALS or later.
     base_fees: int = 0
     has_base_fees: bool = False
-    #: The account's own rates as they were set, in millionths; None where the instrument's rate applies.
+    #: The account's own fee rates as they were set, in millionths; None where the instrument's rate applies.
     maker_fee: int | None = None
     taker_fee: int | None = None
 
@@ -137,7 +137,7 @@ class InstrumentAssets(msgspec.Struct, frozen=True, gc=False):
 class Quote(msgspec.Struct, frozen=True, gc=False):
     """The cost or proceeds of trading a quantity now: ``amount`` is in ticks times lots, and may exceed 2^63 - 1.
 
-    ``sufficient`` says whether the book holds the whole quantity.
+    ``sufficient`` says whether the displayed orders cover the whole quantity.
     """
 
     amount: int

@@ -1,7 +1,7 @@
 """The latest trades of each instrument, which the books keep from the level MEDIAN_PRICES on, and their median price.
 
-Anybody can move the last price by trading one lot.  Moving the volume-weighted median takes half of the volume, so
-rankings use the median.
+Anybody can move the last price by trading one lot.  To set the volume-weighted median, a trader needs half of the
+recent volume, so the rankings of accounts value holdings at the median.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def median_price(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]
 
 
 def only_median(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> list[RecentTrade]:
-    """Reduce the trades to one at the median price, which is all that a delisted instrument keeps."""
+    """One trade at the median price, or none if the median is unknown.  A delisted instrument keeps only this."""
     median = median_price(trades, is_busted)
     return [(trade_id, price, quantity) for trade_id, price, quantity in trades if price == median][:1]
 

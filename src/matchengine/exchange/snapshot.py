@@ -13,7 +13,7 @@
     definition = as in the body of a kind-2 batch
     sequences  = (i64 sequence | i64 last price | trades) of each instrument | u32 accounts | account*
     trades     = u32 trades | (u64 trade id | i64 price | i64 quantity)*, the oldest first; from format 13 on
-    account    = u32 account | i64 sequence, in the order of the accounts' first reports
+    account    = u32 account | i64 sequence, in the order in which the accounts were registered
     rules      = u32 rules | (u32 instrument | u32 rule | i64 value)*, without those that are 0
     client ids = see :mod:`matchengine.exchange.client_ids`
     instruments' assets = u32 count | (u32 instrument | u32 base | u32 quote | u32 fee account | u32 fee is received
@@ -25,7 +25,7 @@
     treasury   = u32 assets | (as in a kind-9 batch | i128 total)* | u32 sources | (name | u64 next number)*
                  | u32 open withdrawals | request* | u32 remembered | (request | outcome)*, all the oldest first, with
                  the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
-                 | u32 frozen accounts | u32 account*, rising; from format 9 on
+                 | u32 frozen accounts | u32 account*, rising; the frozen accounts from format 9 on
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
@@ -55,17 +55,19 @@ negative ``cum`` marks an order that has a terms record; its executed quantity i
 reached but not yet triggered (from level 4 on) has the key that triggers first, and ``hidden`` holds its stop price.
 A take-profit order has the key of a stop on the other side.  Trailing stops that are not active yet come after the
 other stops, beginning with those that wait for a falling price.  Their key is the activation price, negated if they
-wait for a falling price, and ``hidden`` holds the trailing distance.
+wait for a falling price, and ``hidden`` holds the trailing distance.  An active trailing stop's ``mark`` is the high or
+low watermark that it trails.  A hidden order's ``turn`` is its time priority number.
 
-The format number is the feature level plus one.  Format 1 has no ``sequences``, stops, endings or terms.  Format 2 has
-no statistics, rules, timers, limits, positions, client ids, grants or OCO legs.  Format 3 has no ``steps`` or
-``unseen``, and format 4 has no ``sessions``.  Format 7 has no ``recorded``, assets, balances, treasury, flags, hold
-prices or sixth sums.  Format 8 has no fee roundings, which are the millionths of a unit by which fees were rounded up.
-In the ``parts`` of a recorded order, the bit 16 means that some of the order's fills are unknown.
+The format number is the feature level plus one.  Format 2 adds ``sequences``, stops, endings and terms.  Format 3 adds
+statistics, rules, timers, limits, positions, client ids, grants, trailing stops and OCO legs.  Format 4 adds ``steps``
+and ``unseen``, and format 5 adds ``sessions``.  Format 8 adds ``recorded``, assets, balances, treasury, flags, hold
+prices and a position's sixth sum.  Format 9 adds fee roundings, which are the millionths of a unit by which fees were
+rounded up.  In the ``parts`` of a recorded order, the bit with the value 16 means that the notional of some of the
+order's fills is unknown.
 
 The state hash covers ``state``, plus ``sessions`` if a session was ever claimed, and ``futures`` if a contract is
-listed.  It leaves out time, statistics and ``recorded``, so it does not depend on how spot commands were batched and
-timestamped.
+listed.  It leaves out time, statistics and ``recorded``, so batching and timestamps affect it only through features
+that depend on time, such as expiries, schedules, rate limits and contracts.
 """
 
 from __future__ import annotations
@@ -123,10 +125,11 @@ ORDER: Final = Struct("<QQIqqq")
 UNSEEN: Final = Struct("<QQIIqqqqqBbBB")
 ASSETS: Final = Struct("<IIIIII16s16s")
 BALANCE: Final = Struct("<II16s16s")
-#: Small enough that other threads do not wait noticeably while one block is hashed or written.
+#: Records in a full block: few enough that other threads do not wait noticeably while one block is hashed or written.
 _ORDERS_PER_BLOCK: Final = 4096
 RECORDED_PER_BLOCK: Final = 4096
-#: No real exchange reaches these counts and sums.  Beyond them, the kernel's integers could overflow in later commands.
+#: The largest counter and the largest position sum that a snapshot may contain.  No real exchange reaches them, and
+#: larger values could overflow the kernel's integers in later commands.
 _MAX_COUNT: Final = 2**62 - 1
 _MAX_SUM: Final = 2**190 - 1
 _MAX_CHUNK_BYTES: Final = 1024 * 1024
@@ -206,7 +209,7 @@ class ExchangeSnapshotReader:
             raise ValueError(f"snapshot: format {form} is not one from 1 to {levels.NEWEST_LEVEL + 1}")
         self.level: int = form - 1
         self.time: int = time
-        #: The statistics of the instruments that have traded on the day of ``time``.
+        #: The statistics of the instruments that have traded in their current trading day.
         self.statistics = self._read_statistics()
         has_sessions = self.level >= levels.GATEWAY_SESSIONS
         self.gateway_sessions = read_sessions(self._reader.take, self.level) if has_sessions else GatewaySessions()
@@ -221,7 +224,7 @@ class ExchangeSnapshotReader:
         if (last := max(self.statistics, default=0)) > self._instruments:
             raise ValueError(f"snapshot: instrument {last} has impossible statistics")
         self.table = self._read_table()
-        #: Filled by :meth:`limits`: the number of open orders of each account whose orders are counted.
+        #: Filled by :meth:`limits`: the number of open orders of each account that has a MAX_ORDERS limit.
         self.order_counts: dict[int, int] = {}
         #: Empty until :meth:`read_calendars`.
         self.calendars = Calendars()
@@ -275,8 +278,8 @@ class ExchangeSnapshotReader:
             yield trade_id, price, quantity
 
     def accounts(self) -> Iterator[tuple[int, int]]:
-        """(account, sequence), in the order of the accounts' first reports."""
-        # An account may have limits before its first report.
+        """(account, sequence), in the order in which the accounts were registered."""
+        # Setting a limit registers an account before its first report, so its sequence may still be 0.
         least = 0 if self.level >= levels.RULES_AND_LIMITS else 1
         for account, sequence in self._records(ACCOUNT, levels.SEQUENCES):
             if not least <= sequence <= _MAX_COUNT or account in self._accounts:
@@ -346,7 +349,10 @@ class ExchangeSnapshotReader:
             yield account, instrument, position
 
     def _own_rates(self, account: int, rates: list[int]) -> Iterator[int | None]:
-        """The maker rate and the taker rate, if the level has them.  They need not fit the instrument's assets."""
+        """An account's own maker and taker fee rates, if the level has them.
+
+        They are not checked against the instrument's fee settings, which may have changed since the rates were set.
+        """
         for rule, rate in zip(OWN_RATES.values(), rates, strict=False):
             if rate != NO_OWN_RATE and not is_rule_value(rule, rate, self.level):
                 raise ValueError(f"snapshot: account {account} cannot have the fee rate {rate}")
@@ -381,7 +387,7 @@ class ExchangeSnapshotReader:
             yield account, asset, free, reserved
 
     def grants(self) -> Grants:
-        """Which accounts traders may act for."""
+        """The accounts that each trader may act for."""
         return read_grants(self._reader.take, self.level) if self.level >= levels.GRANTS else Grants()
 
     def read_calendars(self, is_listed: Callable[[int], bool]) -> None:

@@ -1,4 +1,4 @@
-"""The batch that lists an instrument together with its assets, so that it never accepts an unfunded order.
+"""The batch that lists an instrument together with its assets, so that no unfunded order can arrive in between.
 
 body = u8 may relist | the record of kind 10, whose instrument is ignored | the definition, as in kind 2
 """
@@ -21,7 +21,7 @@ _DEFINITION_AT: Final = 1 + NAMING.size
 
 
 class SpotListing(msgspec.Struct, frozen=True, gc=False):
-    """A packed definition and its assets; ``may_relist`` allows the symbol of a delisted instrument."""
+    """A packed definition and its assets; ``may_relist`` allows reusing the symbol of a delisted instrument."""
 
     definition: bytes
     naming: AssetNaming

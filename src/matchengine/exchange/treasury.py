@@ -1,4 +1,4 @@
-"""The engine's side of money: it executes the batches of assets, funding, busts and freezes, and checks the totals.
+"""Executes the batches about money (assets, funding, busts and freezes), and checks that each asset is conserved.
 
 The balances themselves are in the books, which place holds and settle fills as part of matching.
 """
@@ -62,7 +62,7 @@ def _instruments_in(kind: int, requests: Any) -> set[int]:
 
 
 class Treasury:
-    """All replicated state about money, except for the balances."""
+    """The assets, the funding requests, the frozen accounts and the busted trades.  Balances are in the books."""
 
     def __init__(self) -> None:
         self.assets = AssetTable()
@@ -124,8 +124,8 @@ class Treasury:
     def verify(self, instruments: InstrumentTable, books: Books, in_futures: Mapping[int, int]) -> Iterator[None]:
         """Raise ValueError unless the books agree with assets and withdrawals; it yields after each piece of work.
 
-        Each asset must be conserved, counting the amounts ``in_futures`` wallets.  No balance may be negative, and the
-        reserved amounts must equal the open withdrawals.
+        Each asset must be conserved, counting the money in futures, which ``in_futures`` gives by asset.  No balance
+        may be negative, and the reserved amounts must equal the open withdrawals.
         """
         for instrument in instruments.all():
             named = books.assets(instrument.number)

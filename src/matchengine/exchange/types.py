@@ -1,4 +1,4 @@
-"""The trading vocabulary: enums with FIX's names, and FIX's codes as their values.
+"""The trading vocabulary: enums that use FIX's names and codes wherever FIX has them.
 
 Prices are ticks and quantities are lots, both signed 64-bit integers.
 """
@@ -12,8 +12,8 @@ MAX_INT64 = 2**63 - 1
 A_DAY = 86_400 * 10**9
 #: A scheduled close still uncrosses the book if it is at most this many seconds late, as it may be after an election.
 MAX_CLOSE_DELAY_S = 900
-#: Maximum number of slices in an iceberg order, from level 2 on.  Each slice is a separate trade, so without a bound
-#: one order could cause more trades than any machine can execute.
+#: Maximum ratio of an iceberg order's quantity to its display quantity, from level 2 on.  Each slice is a separate
+#: trade, so without a bound one order could cause more trades than any machine can execute.
 MAX_PARTS = 100
 #: Maximum number of resting orders that get a pro-rata allocation from one aggressor at one price.  They stay in the
 #: book, so without a bound a batch of small orders could trade with all of them again and again.
@@ -24,7 +24,7 @@ MAX_RANGES = 32
 MAX_AMOUNT_UNITS = 10**38
 #: A rate of 100 %: fee rates are in millionths.
 WHOLE_RATE = 1_000_000
-#: The value of an account's own fee rate when it has none, so that the instrument's rate applies.
+#: Means that an account has no fee rate of its own, so the instrument's rate applies.
 NO_OWN_RATE = -(2**31)
 
 
@@ -91,7 +91,8 @@ class FuturesCommand(IntEnum):
     #: :class:`PositionSide`.
     MOVE_MARGIN = ord("j")
     TRANSFER = ord("w")
-    #: The last three are operator commands, sent in batches of rules.  A mark price of 0 means: follow the last price.
+    #: The next three are operator commands, sent in batches of rules.  A SET_MARK of 0 makes the mark price follow the
+    #: last price.  SET_EXEMPT exempts an account from margin (1), or ends the exemption (0).
     SET_MARK = ord("m")
     SET_FUNDING_RATE = ord("u")
     SET_EXEMPT = ord("x")
@@ -126,7 +127,7 @@ class FuturesFlag(IntEnum):
     #: Only in commands: restrict an amendment or a cancel to orders in the book, or to conditional orders.
     ONLY_BOOK = 16
     ONLY_CONDITIONAL = 32
-    #: Only in reports: the kind of the order, and the account's settings.
+    #: Only in reports: the order is conditional or a liquidation, and the account uses isolated margin or hedge mode.
     CONDITIONAL = 64
     LIQUIDATION = 128
     ISOLATED = 256
@@ -340,7 +341,8 @@ class Rule(IntEnum):
     REFERENCE_PRICE = 34
     #: When the trading day ends.  Read-only.  DAY_END, CALENDAR and END_DAY exist from level 7 on.
     DAY_END = 35
-    #: If 1, the instrument follows a calendar: only END_DAY and the phase CLOSED end its trading day.
+    #: If 1, the instrument follows a calendar.  Its trading day is ended by the calendar, by END_DAY or by the phase
+    #: CLOSED, instead of by the daily schedule or midnight UTC.
     CALENDAR = 36
     #: An action rather than a stored rule: setting it to 1 ends the trading day.
     END_DAY = 37
@@ -377,10 +379,11 @@ class Limit(IntEnum):
     GROUP = 2
     #: Maximum number of open orders.
     MAX_ORDERS = 3
-    #: Rate limit: the maximum number of new orders and amendments in each second of exchange time.
+    #: Rate limit: the maximum number of NEW and REPLACE commands in each second of exchange time.  Cancels and
+    #: reductions do not count.
     MAX_RATE = 4
     #: Read-only counters for MAX_ORDERS and MAX_RATE: the number of open orders, the second that is being counted, and
-    #: the number of new orders and amendments in that second.
+    #: the number of commands counted in that second.  Each counter runs only while its limit is set.
     ORDERS = 5
     SECOND = 6
     RATE = 7
@@ -389,7 +392,7 @@ class Limit(IntEnum):
     MAX_ORDER_AMOUNT = 9
     #: Maximum net position, long or short, in lots.
     MAX_POSITION = 10
-    #: The account's own fee rates, which replace the instrument's; NO_OWN_RATE unless set.  From level 13 on.
+    #: The account's own fee rates, which override the instrument's rates; NO_OWN_RATE unless set.  From level 13 on.
     MAKER_FEE = 11
     TAKER_FEE = 12
 
@@ -437,7 +440,7 @@ class MovementKind(IntEnum):
     #: BUST and TRADE appear only in the rows of :mod:`.movements`.  The reports of fills and busts carry a settlement
     #: part instead of a movement part.
     BUST = 7
-    #: A covering account pays what a party to a busted trade cannot give back.
+    #: In a bust, the covering account makes up another account's shortfall, or is paid in return.
     COVER = 8
     TRADE = 9
     #: A transfer between an account's spot balance and its futures wallet.
@@ -719,8 +722,8 @@ class Reason(IntEnum):
 
 #: A rejection with one of these reasons reports the amount needed and the amount available.
 SHORTFALL_REASONS = frozenset({Reason.INSUFFICIENT_FUNDS, Reason.INSUFFICIENT_MARGIN, Reason.NOT_TRANSFERABLE})
-#: The reasons that a gateway may put in a command's ``invalid`` field.  All replicas must agree on this set, so reasons
-#: from later levels are not added.
+#: The reasons that a gateway may put in a command's ``invalid`` field, besides ACCOUNT_NOT_GRANTED.  All replicas must
+#: agree on this set, so reasons from later levels are not added.
 GATEWAY_REASONS = frozenset(
     map(Reason, (*range(8), *range(10, 17), *range(20, 26), *range(30, 33), 40, 41, 42, 50, 51, 52))
 )
