@@ -44,7 +44,8 @@ _SECOND_NS: Final = 10**9
 class Booking(msgspec.Struct, gc=False):
     """The result of booking a fill to a position."""
 
-    #: The unrounded fee, in millionths of a unit of notional (one tick times one lot).
+    #: The fee, in millionths of a unit of notional (one tick times one lot); 0 if the instrument has assets.  Below the
+    #: level RUNNING_FEES, it is rounded up to a whole unit.
     exact_fee: int
     #: The net position after this fill: lots bought minus lots sold.
     position: int
@@ -65,7 +66,7 @@ class Accounts:
         #: The accounts that have a cancel-all timer (a dead man's switch), by the time at which it fires.
         self.timers: Queues[int] = Queues()
         self._timer_of: dict[int, int] = {}
-        #: How many orders of each account wait in the clearing house.
+        #: How many conditional futures orders each account has in the clearing house; they count towards MAX_ORDERS.
         self.outside_orders: dict[int, int] = {}
         #: The total open quantity of the orders, by account, instrument and side.
         self.reserved: dict[tuple[int, int, int], int] = {}
@@ -84,7 +85,7 @@ class Accounts:
         return len(self.sequences) < MAX_ACCOUNTS
 
     def has_room_for_all(self, accounts: set[int]) -> bool:
-        """Whether the new ones among these accounts can all be among the first MAX_ACCOUNTS."""
+        """Whether all unregistered accounts in the set can be admitted without exceeding MAX_ACCOUNTS."""
         new = sum(account not in self.sequences for account in accounts)
         return not new or len(self.sequences) + new <= MAX_ACCOUNTS
 

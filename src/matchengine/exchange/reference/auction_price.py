@@ -43,8 +43,9 @@ def auction_result(state: State, book: OrderBook) -> Generator[None, None, Aucti
 
     The price is chosen by the largest volume, then the smallest surplus, then the side of the surplus, and then the
     distance from the last price.  Without a last price, the midpoint of the remaining prices is taken.  A price off the
-    tick table is a candidate only if it is an order's limit.  From the level PAYABLE_ORDERS on, a market buy counts at
-    each price only up to its allowance there; see :func:`allowances`.
+    tick table is a candidate only if orders count at it: it is an order's limit, or the last price standing in for
+    a market order's limit.  From the level PAYABLE_ORDERS on, a market buy counts at each price only up to its
+    allowance there; see :func:`allowances`.
     """
     bid = _best(book, BUY)
     ask = _best(book, SELL)
@@ -114,7 +115,7 @@ class _Curve:
 
 
 class _Auction:
-    """The search for the price of a book whose best ``bid`` is at or above its best ``ask``."""
+    """The search for the uncrossing price of a book whose best ``bid`` is at or above its best ``ask``."""
 
     def __init__(self, state: State, book: OrderBook, bid: int, ask: int) -> None:
         self._state = state
@@ -141,7 +142,10 @@ class _Auction:
         return _Outcome(volume=min(bought, sold), surplus=bought - sold)
 
     def best_prices(self) -> Generator[None, None, dict[int, int]]:
-        """The surplus at each price that has the largest volume and then the least surplus; empty if nothing trades."""
+        """Map the best prices to their surpluses; empty if nothing trades.
+
+        The best prices have the largest volume and, among those, the smallest surplus.
+        """
         best_volume = 0
         least_surplus = 0
         surpluses: dict[int, int] = {}
@@ -174,7 +178,7 @@ class _Auction:
         return price
 
     def _candidates(self) -> Generator[None, None, list[int]]:
-        """The prices worth trying, along with their neighbours: the curves change only at the orders' limits."""
+        """The prices worth trying; the caller also tries their neighbours.  The curves change only at limit prices."""
         limits = sorted(map(abs, self._demand.keys + self._supply.keys))
         if not self._has_allowances:
             return limits

@@ -45,9 +45,10 @@ from matchengine.exchange.types import Rule, UpdateAction
 
 _Result = TypeVar("_Result")
 
-#: The units of work that the kernel does in the time that the reference book needs from one yield to the next.
+#: Converts the work budget of ``step`` into yields: the kernel executes about this many commands or fills in the time
+#: that the reference book takes between two yields.
 _WORK_PER_YIELD: Final = 24
-#: How many snapshot records, or positions, are processed between two pauses.
+#: How many items (snapshot records, positions, timers or books) a long operation processes between two pauses.
 _PIECE: Final = 1024
 #: The bytes that a copy of an order takes, including its slot in a list.
 _ORDER_BYTES: Final = Order.__basicsize__ + 8
@@ -133,7 +134,8 @@ class ReferenceBooks:
         begun = range(before + 1, level + 1)
         state.level = level
         for book in state.books.values():
-            # Snapshots of lower levels have no statistics, so nodes may have seen different trades.
+            # Snapshots of lower levels have no statistics, so a node that restored one lacks the earlier trades.  Reset
+            # the statistics, so that all nodes agree.
             if levels.STORED_STATISTICS in begun:
                 book.set_statistics(time, NO_TRADES)
             if levels.STOPS_KEPT_IN_AUCTIONS in begun and not book.rules.is_continuous:

@@ -61,14 +61,14 @@ _PEGS: Final = frozenset(Peg)
 _AUCTIONS: Final = (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
 _BY_AMOUNT: Final = Attributes(flags=AttributeFlag.BY_AMOUNT)
 _STATUSES: Final = ConditionFlag.ONLY_NEW | ConditionFlag.ONLY_PARTIALLY_FILLED
-#: The flags that the conditions of a command may have, by its type.
+#: The condition flags that each command type allows.
 _CONDITION_FLAGS: Final[dict[int, int]] = {
     CommandType.NEW: ConditionFlag.LINKED | ConditionFlag.REJECT_IF_REACHED,
     CommandType.CANCEL: ConditionFlag.LINKED | _STATUSES,
     CommandType.REDUCE: ConditionFlag.LINKED | _STATUSES,
     CommandType.REPLACE: ConditionFlag.LINKED | _STATUSES | ConditionFlag.REJECT_IF_REACHED | ConditionFlag.ONLY_LOWER,
 }
-#: The flags that the conditions of a NEW may have if it cancels an order first.
+#: The condition flags allowed on a NEW that cancels another order first.
 _CANCEL_FIRST_FLAGS: Final = (
     ConditionFlag.CANCEL_FIRST
     | ConditionFlag.ALLOW_CANCEL_FAILURE
@@ -90,7 +90,7 @@ class Checks:
         self.shortfall = Shortfall()
 
     def gateway(self, command: DecodedCommand) -> Reason:
-        """The rejection that a gateway or the grants have marked on the command; it precedes all other checks."""
+        """The rejection reason that a gateway or an access check has put in the command's ``invalid`` field, if any."""
         if not command.invalid:
             return NO_REASON
         if command.invalid == Reason.ACCOUNT_NOT_GRANTED and self._state.level >= levels.GRANTS:
@@ -102,11 +102,11 @@ class Checks:
     # --- new orders ------------------------------------------------------------------------
 
     def new_order(self, command: DecodedCommand) -> Reason:
-        """The checks of a new order that do not need the price or quantity that the book may give it."""
+        """Run the checks that come before a new order's price or quantity is derived from the book."""
         return self._form(command) or self._admission(command) or self._phase(command)
 
     def filters(self, command: DecodedCommand) -> Reason:
-        """Check a new order against its instrument's phase and filters alone, ignoring the book and the account."""
+        """Check a new order's fields, and its instrument's phase and limits, but not the book or the account."""
         reason = self._form(command) or self._phase(command)
         if reason:
             return reason
@@ -344,8 +344,9 @@ class Checks:
     def _funds(self, book: OrderBook, order: Order, held: int, *, is_larger: bool) -> Reason:
         """Check that the account can pay for a new order, or for an order as amended.
 
-        ``held`` is the current hold of the order and its OCO leg.  It already covers the leg, so only the order's own
-        need is compared.  ``is_larger`` is true for a new order, and for an amendment that raises the quantity.
+        ``held`` is the current hold of the order and its OCO leg, and counts as available.  That hold already covers
+        the leg, so only the order's own need is checked.  ``is_larger`` is true for a new order and, from the level
+        PAYABLE_ORDERS on, for an amendment that raises the quantity.
         """
         assets = book.assets
         if not assets:
@@ -386,7 +387,7 @@ class Checks:
     def would_take(self, book: OrderBook, side: int, price: int) -> int:
         """The price of the first resting order that a post-only order at ``price`` would trade with, or 0."""
         level = self._state.level
-        # Counting hidden orders would reveal their prices in the response, so only lower levels count them.
+        # From the level STRICT_POST_ONLY on, hidden orders are ignored, because the response would reveal their prices.
         pegs = book.peg_prices(opposite(side), level) if level < levels.STRICT_POST_ONLY else []
         found = book.first_maker(opposite(side), pegs, price)
         return found.price if found else 0
@@ -531,7 +532,7 @@ class Checks:
         return NO_REASON
 
     def _open_orders(self, command: DecodedCommand, given: Conditions) -> Reason:
-        """The first open-order limit that a new order would exceed.  An order that it cancels first still counts."""
+        """Check a new order against the open-order limits in its conditions, before CANCEL_FIRST cancels anything."""
         present = [each for each in self._state.orders_of(command.account) if each.instrument == command.instrument]
         added = 2 if given.max_oco_pairs else 1
         if 0 < given.max_orders < len(present) + added:
@@ -718,7 +719,7 @@ def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: Or
         reason = book.rules.fault(limit, valued_at=limit, quantity=command.quantity, whole=command.quantity)
         if reason:
             return reason
-        # For a sell, the stop price lies below the last price, and the other leg above it.  A buy is the reverse.
+        # For a sell, the stop price must be below the last price, and the other leg above it.  A buy is the reverse.
         rising = [price for price in (stop, book.last_price, limit) if price]
         if command.side == BUY:
             rising.reverse()

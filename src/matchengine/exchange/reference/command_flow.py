@@ -43,7 +43,7 @@ from matchengine.exchange.types import (
 
 
 class CommandFlow:
-    """Executes batches.  ``senders`` lists the account of each command in the last batch; it is empty for operators."""
+    """Executes batches.  ``senders`` has the account of each command in the last batch, unless an operator sent it."""
 
     def __init__(self, state: State, reports: Reports) -> None:
         self._state = state
@@ -62,7 +62,7 @@ class CommandFlow:
             self._reports.end_notices()
         _version, kind, _reserved, _count = BATCH_HEADER.unpack_from(batch)
         is_of_operator = kind == KIND_RULES
-        # The order id that a linked command refers to.  The last unlinked command got this id, if it entered an order.
+        # A linked command depends on the order that the last unlinked command entered, if any.  This is its order id.
         linked_to = 0
         for position, command in enumerate(decode(batch, self._state.level)):
             self._reports.position = position
@@ -217,7 +217,7 @@ class CommandFlow:
             self._apply_attributes(command, given, book, order)
         if command.time_in_force != TimeInForce.GTC:
             self._limit_in_time(command, book, order)
-        # A market order with a minimum or a budget never waits for an auction.
+        # A market order never waits for an auction if it has a minimum quantity or is an order by amount.
         needs_trade = order.least or order.budget
         if needs_trade and not command.has_limit:
             order.is_immediate = True
@@ -247,7 +247,10 @@ class CommandFlow:
             order.peg_offset = given.peg_offset
 
     def _limit_in_time(self, command: DecodedCommand, book: OrderBook, order: Order) -> None:
-        """Apply a new order's time in force.  A market order joins the next auction without an auction flag."""
+        """Apply a new order's time in force.
+
+        Only limit orders get ``is_for_auction``: a market order that waits always joins the next auction.
+        """
         level = self._state.level
         time_in_force = command.time_in_force
         order.is_immediate = time_in_force == TimeInForce.IOC
@@ -305,7 +308,7 @@ class CommandFlow:
         return payable if lacks_only_fee else budget
 
     def _passive_price(self, book: OrderBook, side: int, price: int) -> int:
-        """Move a post-only price that would trade to the nearest passive price, if the instrument reprices."""
+        """Move a post-only price that would trade to the nearest passive price, if REPRICE_POST_ONLY is set."""
         rules = book.rules
         if not rules[Rule.REPRICE_POST_ONLY]:
             return price
@@ -335,7 +338,7 @@ class CommandFlow:
         yield from self._take(command, book, order)
 
     def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
-        """Match an order, then rest or cancel its remainder.  A post-only order does not even take hidden orders."""
+        """Match an order, then rest or cancel its remainder.  A post-only order skips matching altogether."""
         limit = book.taking_price(order)
         lacks_peg_price = order.peg and not limit
         must_wait = order.stop or lacks_peg_price or command.is_post_only
@@ -463,8 +466,10 @@ class CommandFlow:
     def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Give an order the self-trade prevention and the post-only flag of a REPLACE.
 
-        These flags govern how the order matches when it is replaced.  If the REPLACE cannot make the order an
-        aggressor, only the flags that it sets are changed.
+        A REPLACE normally overwrites both settings.  If it has KEEP_PRICE, or the order is an untriggered stop, the
+        order keeps any setting that the REPLACE leaves unset.  There are two exceptions: SET_CHOICES always overwrites
+        both settings, and from the level AMENDED_PREVENTION on, a floating peg's self-trade prevention is always
+        overwritten.
         """
         level = self._state.level
         sets_all = command.has_replace_flag(ReplaceFlag.SET_CHOICES, level)
@@ -556,8 +561,8 @@ class CommandFlow:
         else:
             time = self._state.time
             level = self._state.level
-            # These rules change when the day's statistics reset.  Apply the old rule first, so that statistics that
-            # have already lapsed do not reappear.
+            # These rules determine when the day's statistics are reset.  Evaluate the statistics under the old rule
+            # first, so that statistics that have already lapsed do not reappear.
             if rule in (Rule.CLOSED_AT, Rule.CALENDAR):
                 book.set_statistics(time, book.statistics(time, level))
             rules[rule] = value
@@ -573,13 +578,13 @@ class CommandFlow:
             self._reports.reject(command, reason)
             return
         self._state.accounts.set_limit(command.account, command.instrument, command.setting, command.value)
-        # Otherwise the open orders of a blocked account could still trade.
+        # Cancel a blocked account's open orders, which could otherwise still trade.
         if command.setting == Limit.BLOCKED and command.value:
             yield from self._cancel_for_account(replace(command, side=0))
 
 
 def _due_accounts(state: State) -> Iterator[int]:
-    """The accounts whose cancel timers are due, earliest first.  The caller must clear each timer before the next."""
+    """The accounts whose cancel timers are due, earliest first.  The caller must clear each timer as it iterates."""
     timers = state.accounts.timers
     while True:
         account = timers.first()

@@ -106,11 +106,11 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return self.attributes.peg if self.attributes else 0
 
     def has(self, flag: AttributeFlag) -> bool:
-        """Whether the attributes have a flag."""
+        """Whether ``flag`` is set in the command's attributes."""
         return bool(self.attributes and self.attributes.flags & flag)
 
     def has_condition(self, flag: ConditionFlag) -> bool:
-        """Whether the conditions have a flag."""
+        """Whether ``flag`` is set in the command's conditions."""
         return bool(self.conditions and self.conditions.flags & flag)
 
     @property
@@ -136,7 +136,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return self.attributes.stop_price if self.attributes else order.stop
 
     def has_replace_flag(self, flag: ReplaceFlag, level: int) -> bool:
-        """Whether the command is a REPLACE with a flag.  A REPLACE has no order type, so that field holds its flags."""
+        """Whether this is a REPLACE with ``flag`` set.  A REPLACE has no order type, so that field holds such flags."""
         if self.type != CommandType.REPLACE or level < levels.KEPT_CHOICES:
             return False
         return self.ord_type & flag == flag
@@ -163,7 +163,7 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
             yield command
             attributes = None
             conditions = None
-        # A condition record is told from an attribute record by a marker in the byte that holds a command's side.
+        # A marker in the ``side`` byte distinguishes a condition record from an attribute record.
         elif command.side == CONDITIONS_MARK and level >= levels.CONDITIONS:
             conditions = _known_conditions(unpack_conditions(batch, start), level)
         else:

@@ -35,7 +35,7 @@ from matchengine.exchange.types import FLOATING, NO_OWN_RATE, Limit
 
 _COUNT: Final = Struct("<I")
 _COUNTS: Final = Struct("<HH")
-#: The sequence and the last price of an instrument.
+#: The layout of an instrument's report sequence number and last price.
 _BOOK: Final = Struct("<qq")
 _TURN: Final = Struct("<q")
 _BLOCK: Final = 4096
@@ -86,11 +86,11 @@ class FrozenState:
         self._trails = [_trails(book) for book in books]
 
     def statistics(self) -> bytes:
-        """See the contract."""
+        """The records of the snapshot's ``statistics`` section, without their count."""
         return b"".join(_statistics(instrument, day) for instrument, day in self._days.items() if day.volume)
 
     def accounts(self) -> Iterator[bytes]:
-        """See the contract."""
+        """The snapshot's sections from ``sequences`` to ``balances``."""
         if self._level >= levels.SEQUENCES:
             yield b"".join(self._books)
             sequences = (snapshot.ACCOUNT.pack(account, sequence) for account, sequence in self._sequences.items())
@@ -113,7 +113,7 @@ class FrozenState:
             yield from _counted(len(balances), map(_balance, balances))
 
     def orders(self) -> Iterator[bytes]:
-        """See the contract."""
+        """The snapshot's sections from ``steps`` to the trailing stops."""
         if self._level >= levels.HIDDEN_ORDERS:
             yield from _counted(len(self._steps), self._steps)
             yield _TURN.pack(self._last_turn)
@@ -145,7 +145,7 @@ class FrozenState:
             yield _COUNTS.pack(len(order_records), len(terms_records)) + b"".join(order_records + terms_records)
 
     def recorded(self) -> Iterator[bytes]:
-        """See the contract."""
+        """The snapshot's ``recorded`` section: the history of each open order."""
         if self._level >= levels.RECORDED_ORDERS:
             orders = sorted(chain(self._hidden, *self._displayed, *self._stops), key=attrgetter("order_id"))
             yield from _sized(map(pack_recorded, orders))

@@ -96,7 +96,7 @@ class Funds:
         amount = _charged(assets, order.side, price, quantity)
         prepaid = max(order.fee_rounding, 0)
         # Cap a rebate at the fee account's free balance.  The taker's fee normally funds the rebate, but the taker may
-        # have paid it already, when an earlier fee was rounded up, and that money may have been withdrawn since.
+        # have prepaid that fee when an earlier one was rounded up, and the money may have been withdrawn since.
         max_rebate = self.balance(assets.fee_account, assets.quote).free
         fee = max(fee_of(amount, rate, prepaid), -max_rebate)
         order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)
@@ -150,7 +150,10 @@ def own_hold(assets: InstrumentAssets, order: Order) -> int:
 
 
 def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
-    """The fee at a rate in millionths, less ``prepaid`` millionths.  It is rounded up, so a rebate shrinks."""
+    """The fee on ``amount``, rounded up, which makes a rebate smaller.
+
+    ``rate`` is in millionths.  ``prepaid``, in millionths of a unit, is deducted before the rounding.
+    """
     return -((prepaid - amount * rate) // WHOLE_RATE)
 
 
@@ -173,7 +176,7 @@ def _charged(assets: InstrumentAssets, side: int, price: int, quantity: int) -> 
 
 
 def cost(assets: InstrumentAssets, rate: int, notional: int, prepaid: int = 0) -> int:
-    """The cost to a buyer of a notional (ticks times lots), including the fee at ``rate``."""
+    """What a buyer pays for a notional (ticks times lots), including the fee if that is paid in the quote asset."""
     amount = notional * assets.quote_per_amount
     if assets.is_fee_received:
         return amount

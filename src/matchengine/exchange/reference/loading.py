@@ -1,7 +1,8 @@
 """Restore the state from a snapshot.
 
-A damaged snapshot must not produce a book that trades differently from the other replicas.  The reader validates
-everything except client ids and orders.  Those are validated as they are loaded here; an invalid one raises ValueError.
+A damaged snapshot must not produce a book that trades differently from the other replicas.  ExchangeSnapshotReader
+validates everything except client ids and orders.  Those are validated as they are loaded here, and an invalid one
+raises ValueError.
 """
 
 from __future__ import annotations
@@ -57,12 +58,12 @@ from matchengine.exchange.types import (
 )
 
 _FLOATING_PEGS: Final = frozenset(peg for peg in Peg if peg > FLOATING)
-#: No order trades more than 2^63 lots at 2^63 ticks.
+#: An upper bound on the notional of an order's fills: quantity and price are each below 2^63.
 _MAX_NOTIONAL: Final = 2**126 - 1
 
 
 def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
-    """Load the sections before the grants.  Like the other generators here, it yields after each record."""
+    """Load the snapshot's counters, its statistics, and its sections from ``sequences`` to ``balances``."""
     accounts = state.accounts
     state.time = reader.time
     state.last_order_id = reader.last_order_id
@@ -108,7 +109,7 @@ def _load_funds(state: State, reader: ExchangeSnapshotReader) -> Iterator[None]:
 
 
 def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
-    """Load the sections after the grants."""
+    """Load the tick tables and the open orders: the sections from ``steps`` to ``recorded``."""
     for instrument, start, step in reader.steps():
         state.books[instrument].rules.steps.append((start, step))
     state.last_turn = reader.turn()
@@ -137,7 +138,7 @@ def _are_legs(order: Order, leg: Order | None, level: int) -> bool:
 
 
 def _hold_again(state: State, order: Order) -> None:
-    """Recompute an order's hold.  A snapshot's free balance excludes the holds, so they are added, not deducted."""
+    """Lock an order's hold without lowering the free balance, which in a snapshot already excludes all holds."""
     book = state.books[order.instrument]
     is_floating_buy = order.side == BUY and order.is_floating
     is_unbounded = book.assets and is_floating_buy and not order.price
@@ -431,7 +432,8 @@ def _can_trail(order: Order, mark: int, distance: int, level: int) -> bool:
     is_plain_stop = order.stop and not order.distance and not order.is_take_profit
     if not is_plain_stop or mark <= 0 or not _is_distance(distance):
         return False
-    # The stop price must follow from the mark and the distance.  It may have been rounded at a lower level.
+    # The stop price must follow from the mark and the distance.  Levels below ROUNDED_UP_TRAILS rounded the
+    # distance down, and the stop may not have moved since.
     rounded_down = trailed(order.side, mark, distance, level=0)
     return order.stop in (rounded_down, trailed(order.side, mark, distance, level))
 

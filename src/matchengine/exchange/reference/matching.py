@@ -2,7 +2,7 @@
 
 The incoming order is the taker (the aggressor), and the resting orders are the makers.  The taker sweeps the other side
 in price-time priority, or pro rata where the instrument says so, until it is filled or is stopped by its limit, its
-funds, a collar or a price band.  Its remainder then rests or is cancelled.
+funds, its maximum notional, a collar or a price band.  Its remainder then rests or is cancelled.
 """
 
 from __future__ import annotations
@@ -203,7 +203,8 @@ class Matching:
         self._is_first_trade = True
         if self.is_barred(book, book.first_maker(side, pegs, limit, reach.band)):
             return self._meet_band(book, taker)
-        # Beyond the taker's reach, only displayed orders are returned, because they can still start an auction.
+        # ``first_maker`` skips hidden orders beyond the taker's reach.  It returns displayed orders even there, because
+        # meeting one beyond the band may start a volatility auction.
         while taker.leaves and (first := book.first_maker(side, pegs, limit, last_key)):
             maker = first.order
             price = first.price
@@ -234,7 +235,7 @@ class Matching:
 
     def _fit_budget(self, taker: Order, most: int) -> bool:
         """Cut an order by amount to the ``most`` lots that its budget covers; returns whether to keep matching."""
-        # Leave an order that has no fill and can afford nothing to be cancelled, rather than report it as filled.
+        # If the order has no fill and cannot afford one lot, it must be cancelled later, not reported as filled.
         if not most and not taker.cum:
             return False
         if most < taker.leaves:
@@ -307,7 +308,7 @@ class Matching:
         level = self._state.level
         if phase != book.rules[Rule.PHASE]:
             self._reports.phase(book.instrument, phase)
-            # The statistics of a day can be read until the next one begins.
+            # A closed instrument still shows the last day's statistics, so reset them when it leaves that phase.
             if book.rules[Rule.PHASE] == Phase.CLOSED and level >= levels.TRADING_DAYS:
                 book.set_statistics(time, NO_TRADES)
         book.rules.begin_phase(phase, time)
@@ -373,7 +374,7 @@ class Matching:
         return (yield from self._can_pay(book, taker))
 
     def _can_pay(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
-        """Whether a market buy can pay for its minimum quantity at the best offers, which are known to have enough."""
+        """Whether a market buy can pay for its minimum quantity.  The caller has checked that enough is on offer."""
         left = self._state.buying_power(taker)
         if left is None or self._state.level < levels.PAYABLE_ORDERS:
             return True
@@ -402,8 +403,8 @@ class Matching:
         last_key = reach.last_key
         if taker.price:
             last_key = min(last_key, price_key(side, taker.price))
-        # Except with CANCEL_OLDEST, meeting an order of its own owner costs the taker quantity.  If that order is
-        # hidden, no fill is certain to come before it.
+        # In every mode but CANCEL_OLDEST, self-trade prevention cancels or reduces the taker.  If the taker's owner has
+        # a hidden order within reach, assume that the taker meets that order before any fill.
         ends_at_own = taker.self_trade != SelfTrade.CANCEL_OLDEST
         hidden = 0
         for price, orders in pegs:
@@ -461,7 +462,7 @@ class Matching:
         if taker.budget is not None:
             taker.budget -= price * quantity
         taker_rate = self._state.taker_rate(taker)
-        # A rebate comes out of this taker's fee.
+        # The taker's fee pays for the maker's rebate, so the rebate cannot be larger.
         maker_rate = max(self._state.maker_rate(maker), -taker_rate)
         self._execute(book, taker, Fill(trade_id, price, quantity, Liquidity.TAKER), taker_rate)
         self._execute(book, maker, Fill(trade_id, price, quantity, Liquidity.MAKER), maker_rate)
@@ -604,7 +605,7 @@ def _part_to_show(book: OrderBook, order: Order) -> int:
     seed = book.rules[Rule.REFRESH_SEED]
     if not seed or not order.cum:
         return order.display
-    # The formula is replicated behaviour: every node has to show the same part.
+    # The formula is replicated behaviour: every node must compute the same tranche size.
     mixed: int = (order.order_id % 2**32 * _MULTIPLIER) ^ seed
     mixed = (mixed ^ (mixed >> 31) ^ order.cum) % 2**32 * _MULTIPLIER
     return order.display - (mixed >> 16) % (order.display // 2 + 1)

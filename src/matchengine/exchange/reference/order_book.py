@@ -49,7 +49,7 @@ class PricedOrder(msgspec.Struct, gc=False):
 
 
 class BookSide:
-    """The buy orders or the sell orders of an instrument; all queue by :attr:`Order.key`."""
+    """The queues of one side of a book.  All except ``trailing`` are sorted by :attr:`Order.key`."""
 
     def __init__(self) -> None:
         self.displayed: Queues[Order] = Queues()
@@ -59,9 +59,9 @@ class BookSide:
         self.stops: Queues[Order] = Queues()
         #: The trailing stops that wait for their activation prices, by :attr:`Order.activation_side`.
         self.inactive: Queues[Order] = Queues()
-        #: A second index of the active trailing stops, by mark: a favourable move passes the first stop's mark first.
+        #: A second index of the active trailing stops, in the order in which a favourable move passes their marks.
         self.trailing: Queues[Order] = Queues()
-        #: The hidden orders, by peg and offset.
+        #: The floating pegs and the orders that wait outside the book for an auction, by peg and offset.
         self.hidden: dict[tuple[int, int], Queues[Order]] = {}
 
     def hidden_orders(self) -> Iterator[Order]:
@@ -156,7 +156,10 @@ class OrderBook:
             self.sides[order.side].depth[order.price] -= quantity
 
     def trail(self, order: Order, mark: int, distance: int) -> None:
-        """Set a trailing stop's mark, and queue it behind other stops with that mark.  A mark of 0 ends the trail."""
+        """Set a trailing stop's mark and distance, and queue the stop behind others with the same mark.
+
+        A mark of 0 takes the stop out of the ``trailing`` index.
+        """
         trailing = self.sides[order.side].trailing
         if order.mark:
             trailing.remove(price_key(order.side, order.mark), order.order_id)
@@ -188,7 +191,7 @@ class OrderBook:
         return 0 < self.best(SELL) <= self.best(BUY)
 
     def band(self) -> tuple[int, int]:
-        """The lowest and the highest price that both bands allow; the lowest is higher if they do not overlap."""
+        """The (low, high) prices within both the dynamic and the static band; low > high if they do not overlap."""
         dynamic = self.last_price, self.rules[Rule.BAND]
         static = self.rules[Rule.REFERENCE_PRICE], self.rules[Rule.STATIC_BAND]
         low = 0
@@ -286,7 +289,7 @@ class OrderBook:
         return bool(self.rules[Rule.CANCEL_BEYOND_BAND]) and level >= levels.CANCELLED_OUTLIERS
 
     def hold_price(self, order: Order) -> int:
-        """The price at which a buy stop without a limit holds funds: its stop price; 0 without assets or a stop."""
+        """The stop price of a stop-market buy, at which it holds funds; 0 for other orders, or without assets."""
         is_market_buy = order.side == BUY and not order.price
         return order.stop if is_market_buy and self.assets else 0
 
@@ -303,7 +306,7 @@ class OrderBook:
             self.rules.plan_day(time, has_day_orders=bool(self.day_orders))
 
     def statistics(self, time: int, level: int) -> DaySummary:
-        """The statistics of the trading day.  Without sessions, that is the UTC day that contains ``time``."""
+        """The statistics of the trading day.  Without a closing time or calendar, that is the UTC day of ``time``."""
         if self._day == time // A_DAY or self._has_sessions(level):
             return self._statistics
         return NO_TRADES
@@ -336,7 +339,10 @@ class OrderBook:
         self.set_statistics(time, after)
 
     def delist(self, level: int) -> None:
-        """Drop all rules.  A session's statistics end too, because no snapshot stores the date they belong to."""
+        """Drop all rules, and clear the statistics if the instrument had a closing time or a calendar.
+
+        Without those rules, the statistics would lapse by the UTC date of their last update, which snapshots lack.
+        """
         if self._has_sessions(level):
             self._statistics = NO_TRADES
         self.rules.delist()

@@ -57,7 +57,7 @@ class Order(msgspec.Struct, gc=False):
     place: int = 0
     self_trade: int = 0
     expire_time: int = 0
-    #: Whether it ends with the trading day.
+    #: Whether the order expires at the end of the trading day.
     is_for_day: bool = False
     is_for_auction: bool = False
     is_for_opening: bool = False
@@ -70,7 +70,8 @@ class Order(msgspec.Struct, gc=False):
     held: int = 0
     #: The price at which a buy without a limit holds funds while it waits.
     hold_price: int = 0
-    #: By how much the fees so far were rounded up, in millionths of a unit.  This is credited to the next fee.
+    #: By how much the fees so far were rounded up, in millionths of a unit.  This is credited to the next fee.  The
+    #: value PER_LOT marks an order entered below the level RUNNING_FEES, whose hold rounds the fee for each lot.
     fee_rounding: int = PER_LOT
 
     # The next three fields matter only while a new order is the taker.
@@ -126,7 +127,7 @@ class Order(msgspec.Struct, gc=False):
 
     @property
     def is_floating(self) -> bool:
-        """Whether its price follows the book."""
+        """Whether the order is a floating peg, whose price follows the book."""
         return self.peg not in (0, AT_MARKET, FOR_CLOSE)
 
     @property
@@ -159,7 +160,7 @@ class Order(msgspec.Struct, gc=False):
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """The sort key for mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
+        """The sort key for mass cancellations and the end of day: displayed orders, then stops, then hidden orders."""
         if self.stop:
             queue = self.activation_side if self.activation else -self.stop_side
             return _STOP, self.instrument, queue, self.key, self.place

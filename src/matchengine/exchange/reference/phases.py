@@ -21,7 +21,7 @@ from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import MAX_CLOSE_DELAY_S, ExecType, Phase, Reason, Rule
 
-#: The phases in which orders for the opening, and orders for the close, stay in the book.
+#: At-the-opening orders belong to the phases in OPENING, and at-the-close orders to the phase in _CLOSING.
 OPENING: Final = (Phase.PRE_OPEN, Phase.OPENING_AUCTION)
 _CLOSING: Final = (Phase.CLOSING_AUCTION,)
 
@@ -39,7 +39,8 @@ class Phases:
         level = self._state.level
         before = book.rules[Rule.PHASE]
         is_close = phase == Phase.CLOSED
-        # Closing uncrosses the collected orders, except from the pre-open, which is not an auction yet.
+        # Closing uncrosses the book if the previous phase accepted orders.  From the level SCHEDULED_UNCROSSINGS on,
+        # the pre-open is an exception, because it is not an auction yet.
         is_called_off = before == Phase.PRE_OPEN and level >= levels.SCHEDULED_UNCROSSINGS
         ends_auction = is_close and book.rules.accepted.ord_types and not is_called_off
         must_cross = phase == Phase.CONTINUOUS or ends_auction
@@ -59,7 +60,7 @@ class Phases:
             yield from self.end_day(book)
 
     def pass_time(self, book: OrderBook) -> Iterator[None]:
-        """Process the instrument's next timed event.  A close ends the day itself, after its auction."""
+        """Process the instrument's next timed event.  If a close is due, the day ends after any uncrossing."""
         rules = book.rules
         time = self._state.time
         if self._state.level >= levels.SCHEDULED_UNCROSSINGS and rules.is_close_due(time):
@@ -78,7 +79,7 @@ class Phases:
         rules = book.rules
         close = rules[Rule.DAY_END]
         if self._state.time - rules.due > MAX_CLOSE_DELAY_S * 10**9:
-            # A book that is closed already does not uncross.
+            # Set the phase to CLOSED first, so that ``begin`` does not uncross the book.
             self._matching.set_phase(book, Phase.CLOSED)
             yield from self.end_day(book)
         yield from self.begin(book, Phase.CLOSED)
@@ -121,7 +122,7 @@ class Phases:
             yield
 
     def _cut_to_allowances(self, book: OrderBook, result: AuctionResult) -> Iterator[None]:
-        """Reduce each market buy to the quantity that it was counted for at the auction price."""
+        """Reduce each market buy to at most its allowance at the auction price."""
         price = result.price
         bids = book.sides[BUY]
         if not price or not bids.at_market():
@@ -190,7 +191,10 @@ class Phases:
                 yield
 
     def _end_auction_orders(self, book: OrderBook, phase: Phase) -> Iterator[None]:
-        """Expire the orders for auctions other than ``phase``; at the close, also waiting at-the-close orders."""
+        """Expire the auction-only orders that do not belong to ``phase``.
+
+        At-the-close orders that still wait outside the book expire only if ``phase`` is CLOSED.
+        """
         waiting = book.for_close() if phase == Phase.CLOSED else ()
         ending = []
         for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed, waiting):

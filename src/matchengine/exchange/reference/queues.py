@@ -51,7 +51,7 @@ class Queues(Generic[_Item]):
         return self._blocks[-1][-1] if self._blocks else 0
 
     def at(self, key: int) -> Collection[_Item]:
-        """The items that have a key."""
+        """The items queued under ``key``, in arrival order."""
         return self._queues[key].values() if key in self._queues else ()
 
     def ordered_keys(self, after: int | None = None) -> Iterator[int]:

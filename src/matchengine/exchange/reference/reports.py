@@ -279,7 +279,10 @@ class Reports:
         return self._state.funds.balance(order.account, paid_asset(assets, order.side))
 
     def _number(self, instrument: int, account: int) -> int:
-        """Advance the instrument's and the account's sequence numbers; returns the account's.  Rejections take none."""
+        """Advance the instrument's and the account's sequence numbers, and return the account's.
+
+        Rejections are not numbered, so they do not call this.
+        """
         state = self._state
         if state.level < levels.SEQUENCES:
             return 0
@@ -316,7 +319,7 @@ class Reports:
         fill: Fill = _NO_FILL,
         balance: BalancePart | None = None,
     ) -> FullReport:
-        """A report with its place in the log and the state of its order."""
+        """Build the full report: add the sequence number, the log index, the time and the order's details."""
         texts = self._state.texts
         # A FullReport is a ReportRecord with more fields.
         full = FullReport(

@@ -31,7 +31,7 @@ class _PhaseChange(NamedTuple):
     """A scheduled phase change.  If two have the same time, the change with the higher rule number wins."""
 
     time: int
-    #: 0 for the end of a volatility auction.
+    #: The daily rule that schedules the change, or 0 for the end of a volatility auction.
     rule: int
     phase: Phase
 
@@ -113,7 +113,10 @@ class Rules:
         self[Rule.DUE] = lowest(*daily_times, self[Rule.AUCTION_END])
 
     def plan_day(self, time: int, *, has_day_orders: bool) -> None:
-        """Schedule the end of the day: at the close or, without sessions, at midnight if there are day orders."""
+        """Schedule the end of the day: at the daily close if there is one, or else at midnight if there are day orders.
+
+        Nothing is scheduled for an instrument with a calendar, because the calendar ends its day.
+        """
         if self[Rule.CALENDAR]:
             self[Rule.DAY_END] = 0
         elif self[Rule.CLOSED_AT]:
@@ -124,7 +127,7 @@ class Rules:
             self[Rule.DAY_END] = 0
 
     def is_close_due(self, time: int) -> bool:
-        """Whether the scheduled close is due at ``time``.  A halted instrument stays halted until a command ends it."""
+        """Whether the scheduled close is due at ``time``.  It is never due in a halt, which only a command ends."""
         ends_with_close = self.is_closing if self[Rule.CALENDAR] else bool(self[Rule.CLOSED_AT])
         has_day_ended = 0 < self[Rule.DAY_END] <= time
         return ends_with_close and has_day_ended and self[Rule.PHASE] != Phase.HALTED
@@ -139,7 +142,7 @@ class Rules:
             changes.append(_PhaseChange(time=auction_end, rule=0, phase=Phase.CONTINUOUS))
         for rule in DAILY:
             if self[rule]:
-                # The daily rules are numbered like their phases, from CONTINUOUS_AT on.
+                # A daily rule's number is CONTINUOUS_AT plus the number of its phase.
                 phase = Phase(rule - Rule.CONTINUOUS_AT)
                 changes.append(_PhaseChange(time=self._last_time(rule, time), rule=rule, phase=phase))
         missed = [change for change in changes if change.time >= self[Rule.DUE]]
@@ -148,7 +151,7 @@ class Rules:
 
     def _next_time(self, rule: Rule, time: int) -> int:
         """The next time at which a daily rule's phase begins, or 0."""
-        # The next day may exceed 64 bits if a leader's clock is far ahead.
+        # A timestamp on the next day may exceed 64 bits if a leader's clock is far ahead.
         if not self[rule] or time > MAX_INT64 - 2 * A_DAY:
             return 0
         return self._last_time(rule, time) + A_DAY
@@ -197,7 +200,7 @@ class Rules:
         return price if price <= MAX_INT64 else 0
 
     def allowed(self, price: int, side: int) -> int:
-        """The nearest price on a tick and within the price limits that is no more aggressive; 0 if there is none."""
+        """The nearest price on a tick and within the price limits that is no more aggressive than ``price``, or 0."""
         low = self[Rule.LOW_PRICE]
         high = self[Rule.HIGH_PRICE] or MAX_INT64
         price = min(price, high) if side == BUY else max(price, low)
@@ -227,7 +230,10 @@ class Rules:
         return NO_REASON
 
     def below_minimum(self, price: int, whole: int) -> Reason:
-        """Check an order's total quantity, fills included, against the minimum quantity and notional; 0 passes."""
+        """Check an order's total quantity, fills included, against the minimum quantity and notional.
+
+        A ``whole`` of 0 skips both checks, and a ``price`` of 0 skips the check of the notional.
+        """
         if 0 < whole < self._values[_MIN_QUANTITY]:
             return Reason.QUANTITY_OUT_OF_LIMITS
         if 0 < price * whole < self._values[_MIN_AMOUNT]:

@@ -1,7 +1,7 @@
 """The snapshot records of an open order; :mod:`matchengine.exchange.snapshot` has their layouts.
 
-These classes name the packed fields, so that writing and loading agree on their meaning.  The fields are in byte order.
-The layouts of lower levels lack the last fields, which therefore have defaults.
+These classes name the packed fields, so that writing and loading agree on their meaning.  The fields are declared in
+the order in which they are packed.  The layouts of lower levels lack the last fields, which therefore have defaults.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class OrderRecord(msgspec.Struct, frozen=True, gc=False):
     order_id: int
     cl_ord_id: int
     account: int
-    #: :attr:`~.orders.Order.key`, whose sign tells the side.
+    #: The order's sort key, :attr:`~.orders.Order.key`.  Its sign, together with ``flags``, gives the side.
     key: int
     #: For an iceberg in the book, only the part that it shows.
     leaves: int

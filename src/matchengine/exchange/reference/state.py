@@ -28,7 +28,7 @@ class State:
         self.level = level
         #: The exchange time of the last batch.
         self.time = 0
-        #: The clearing house's verdict on the command of the last batch.
+        #: The clearing house's pre-trade verdict on the current futures command; None for a batch without one.
         self.clearance: Clearance | None = None
         self.last_order_id = 0
         self.last_trade_id = 0
@@ -162,7 +162,7 @@ class State:
         return charged_rate(book.assets, own, book.rules[Rule.TAKER_FEE])
 
     def find(self, account: int, cl_ord_id: int) -> Order | None:
-        """An account's open order with a client id, or None."""
+        """An account's open order with this client id, or None."""
         names = self._names.get(account)
         return names.get(cl_ord_id) if names else None
 
@@ -218,7 +218,8 @@ class State:
         if order.is_for_day:
             return TimeInForce.AT_THE_CLOSE if order.is_for_auction else TimeInForce.DAY
         if order.is_for_auction:
-            # An order entered below SEPARATE_AUCTIONS is for whichever auction comes next, and has no expiry time.
+            # An auction order that joined the book below the level SEPARATE_AUCTIONS has no expiry time.  Unless it
+            # was later marked as an opening order, only the current phase shows which auction it is for.
             is_closing = self.books[order.instrument].rules[Rule.PHASE] == Phase.CLOSING_AUCTION
             may_be_for_close = end or is_closing or order.peg == FOR_CLOSE
             if may_be_for_close and not order.is_for_opening:

@@ -13,7 +13,7 @@ from matchengine.exchange.reference.orders import BUY, SELL, Order, nearest_stop
 
 
 def keep_reached_stops(book: OrderBook) -> Iterator[None]:
-    """Mark the stops that the last price has reached, so that any later price triggers them, in their current order."""
+    """Mark the stops that the last price has reached, so that any later price triggers them.  They keep their order."""
     if not book.last_price:
         return
     for side, orders in book.sides.items():

@@ -27,7 +27,10 @@ class Texts:
         return self._texts.get((account, number), "") if number >= FIRST_TEXT else ""
 
     def add(self, records: bytes, find: Callable[[int, int], object]) -> bool:
-        """Add texts, and evict old ones for which ``find`` finds no open order; False, and no change, if malformed."""
+        """Add texts, and evict old ones for which ``find`` returns no open order.
+
+        Returns False, and changes nothing, if the records are malformed.
+        """
         found = unpack_texts(records)
         if found is None:
             return False
@@ -35,7 +38,8 @@ class Texts:
         for name, text in found:
             texts[name] = text
             texts.move_to_end(name)
-        # Visit at most two old texts for each new one: that bounds the work, and makes progress even if some are open.
+        # Visit at most two old texts for each new one.  That bounds the work, and lets eviction keep up even if some of
+        # the old texts belong to open orders.
         for _ in range(min(len(texts) - REMEMBERED, 2 * len(found))):
             name, text = texts.popitem(last=False)
             if find(*name):

@@ -28,7 +28,7 @@ class Triggers:
         self._matching = matching
 
     def run(self, book: OrderBook) -> Iterator[None]:
-        """Trigger stops and match crossing pegs until none is left.  A trade may reach more stops, which go first."""
+        """Trigger stops and match crossing pegs until none is left.  A reached stop always goes before a peg."""
         while book.waiting and not self._is_overdue(book):
             yield from self._pass_last_price(book)
             # While orders are collected, all stops wait.
@@ -92,7 +92,7 @@ class Triggers:
         ask = book.first_hidden(pegs[SELL])
         if not bid or not ask or bid.price < ask.price:
             return None
-        # The later order is the aggressor, as if it had just arrived, unless a band keeps the two apart.
+        # The later order is the aggressor, as if it had just arrived.  A price band may still prevent the trade.
         maker, taker = sorted((bid, ask), key=lambda each: each.order.place)
         side = maker.order.side
         if self._matching.is_barred(book, book.first_maker(side, pegs[side], taker.price)):
