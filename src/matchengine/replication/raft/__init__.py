@@ -1,4 +1,4 @@
-"""The Raft core: pure, single-threaded and deterministic.  ``raft.Raft`` is its only interface.
+"""The Raft core: pure, single-threaded and deterministic.  It is driven only through ``raft.Raft``.
 
 "Section" and "figure" refer to the Raft paper (Ongaro and Ousterhout, 2014), "thesis" to Ongaro's dissertation.
 
@@ -13,7 +13,8 @@ A reading order for newcomers:
 6. ``follower`` and ``install``: how a follower takes entries and snapshots.
 7. ``log``, ``writes`` and ``outbox``: which state is durable, and which messages wait for the disk.
 
-The remaining modules cover one feature each: membership changes (``membership``, ``membership_rules`` and
-``configuration``), linearizable reads (``reads``), leadership transfer (``transfer``), telling servers of their removal
-(``removed_servers``), adaptive timeouts (``pace``), and detecting a leader's slow disk (``disk_comparison``).
+``settings`` has the timeouts and limits, and ``status`` the state that observers see.  The remaining modules cover
+single features: membership changes (``membership``, ``membership_rules`` and ``configuration``), linearizable reads
+(``reads``), leadership transfer (``transfer``), telling servers of their removal (``removed_servers``), adaptive
+timeouts (``pace``), and detecting a leader's slow disk (``disk_comparison``).
 """

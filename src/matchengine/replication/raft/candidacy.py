@@ -38,11 +38,11 @@ class Candidacy:
         core = self._core
         if core.role is Role.CANDIDATE:
             core.tell(f"the election of term {core.term} was not won within {core.ms(core.timeout)} ms")
-            # Only failed elections widen the timeouts.  A failed pre-vote is no sign of slow disks: it needs no write,
-            # and fails whenever the other servers still hear a leader.
+            # Failed elections widen the timeouts, but failed pre-votes do not.  They are no sign of slow disks: a
+            # pre-vote needs no write, and fails whenever the other servers still hear a leader.
             core.pace.election_failed()
         elif core.role is Role.FOLLOWER and (core.leader_id or self.is_electable):
-            core.tell(self._alarm())  # logged once: afterwards it is a pre-candidate or knows no leader
+            core.tell(self._alarm())  # logged only once: the code below changes the role or clears the leader
         core.set_leader("")  # clients must not be sent to a leader that does not answer
         if self.is_electable:
             self._begin_pre_vote()
@@ -65,7 +65,7 @@ class Candidacy:
 
     @property
     def is_electable(self) -> bool:
-        """Whether this server may lead and its disk works."""
+        """Whether the configuration lets this server stand for election, and its disk has not stalled."""
         # With a stalled disk the server could neither persist its vote nor, as leader, count itself towards a commit.
         return self._core.membership.may_stand(self._core.id) and not self._core.write_hangs
 

@@ -49,7 +49,8 @@ def encode_configuration(configuration: Configuration) -> bytes:
 def encode_peers(configuration: Configuration) -> bytes:
     """The voters' addresses, in the legacy ``peers`` format that HashiCorp Raft used before protocol version 2.
 
-    Version 1.1.2, over the gRPC transport of its time, reads only this field of a snapshot, and crashes if it is empty.
+    HashiCorp Raft 1.1.2, with the gRPC transport of its time, takes a snapshot's members only from this field, and
+    crashes if the field is empty.
     """
     addresses = [server.address.encode() for server in configuration.servers if server.suffrage is Suffrage.VOTER]
     if not addresses:
@@ -94,7 +95,7 @@ def decode_configuration(data: bytes) -> Configuration:
     return Configuration(fields["Servers"])
 
 
-# Length bytes that follow the lead byte of each msgpack family.
+# How many bytes follow each msgpack lead byte.  They hold the length of a string, array or map, or a number's value.
 _RAW_WIDTHS = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
 _ARRAY_WIDTHS = {0xDC: 2, 0xDD: 4}
 _MAP_WIDTHS = {0xDE: 2, 0xDF: 4}
@@ -104,7 +105,7 @@ _SKIPPED_WIDTHS = {0xC0: 0, 0xC2: 0, 0xC3: 0, 0xCA: 4, 0xCB: 8, **_UINT_WIDTHS, 
 
 
 class _MsgpackReader(ChunkReader):
-    """The msgpack values that a configuration consists of; every method raises ValueError for anything else."""
+    """Reads the msgpack values that a configuration consists of; every method raises ValueError for anything else."""
 
     def servers(self) -> tuple[Server, ...]:
         lead = self._lead()
@@ -171,7 +172,7 @@ class _MsgpackReader(ChunkReader):
             self.take(self._length(lead, 0xA0, 0x1F, _RAW_WIDTHS, "string"))
         elif lead in _SKIPPED_WIDTHS:
             self.take(_SKIPPED_WIDTHS[lead])
-        # All other lead bytes are small integers, which have no further bytes.
+        # A lead byte below 0x80 or from 0xE0 up is itself a small integer, so there is nothing more to skip.
         elif 0x80 <= lead < 0xE0:
             raise ValueError(f"configuration: byte {lead:#04x} does not begin a msgpack value")
 

@@ -49,7 +49,8 @@ class Core:
         self.leader_of_term: ServerId = ""
         #: Whether that leader announces an address but no id.
         self.leader_is_nameless = False
-        #: In ticks: the current time, the last contact with a leader, and the last reset of the election timer.
+        #: In ticks: the current time, when this server last heard a leader or granted a vote, and when the election
+        #: timer was last reset.
         self.now = 0
         self.contact = 0
         self.timer_from = 0
@@ -155,7 +156,7 @@ class Core:
 
     @property
     def hears_leader(self) -> bool:
-        """Whether a leader is known and was heard within the shortest timeout (thesis section 4.2.3)."""
+        """Whether this server leads, or has heard its leader within the heartbeat timeout (thesis section 4.2.3)."""
         if not self.leader_id:
             return False
         return self.role is Role.LEADER or self.now - self.contact < self.pace.heartbeat_timeout
@@ -187,7 +188,7 @@ class Core:
         return log.commit - applied >= config.max_unapplied_entries or log.unapplied_bytes >= config.max_unapplied_bytes
 
     def truncate_from(self, index: Index) -> None:
-        """Drop ``index``, which is not committed, and all after it."""
+        """Drop the entry at ``index``, which must not be committed, and all later entries."""
         self.log.truncate_from(index)
         self.membership.truncate_from(index)
         self.writes.truncate_from(index)

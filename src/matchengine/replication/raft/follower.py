@@ -12,8 +12,8 @@ from matchengine.replication.raft.messages import AppendEntries, AppendEntriesRe
 from matchengine.replication.raft.terms import follow_sender
 from matchengine.replication.raft.types import Entry, EntryType, Index
 
-#: The deprecated peer types of HashiCorp Raft's protocol before version 3 are refused: no cluster that we can join
-#: writes them.
+#: The entry types that a follower accepts.  The deprecated peer types of HashiCorp Raft's protocol before version 3 are
+#: left out: no cluster that we can join writes them.
 _KNOWN_TYPES = frozenset((EntryType.COMMAND, EntryType.NOOP, EntryType.BARRIER, EntryType.CONFIGURATION))
 
 

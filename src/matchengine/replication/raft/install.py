@@ -2,8 +2,8 @@
 
     step                                                          by
     1. the call is accepted, and its bytes are received           receive, then Ready.receive
-    2. the bytes are durable; all checks are repeated             received
-    3. the log is reset to begin after the snapshot              _install, then Ready.write
+    2. the bytes are durable; term and index are checked again    received
+    3. the log is reset to begin after the snapshot               _install, then Ready.write
     4. the state machine is restored                              Ready.restore, then settle
     5. the call is answered                                       settle
 
@@ -24,7 +24,7 @@ from matchengine.replication.raft.terms import follow_sender
 
 
 class _Running(msgspec.Struct, frozen=True, gc=False):
-    """An installation in progress.  ``write`` numbers the write that resets the log; 0 while the bytes arrive."""
+    """An installation in progress.  ``write`` is the number of the write that resets the log; 0 while bytes arrive."""
 
     token: int
     request: InstallSnapshot
@@ -86,7 +86,7 @@ class Installer:
         self._running = None
         request = running.request
         # Receiving may have taken minutes.  Meanwhile the term may have changed, and appends may have brought the log
-        # beyond the snapshot, so everything is compared again.
+        # beyond the snapshot, so the term and the commit index are checked again.
         if error:
             core.outbox.fail(token, error)
         elif request.term < core.term:
@@ -94,7 +94,7 @@ class Installer:
         elif request.snapshot.index <= core.log.commit:
             self._answer_stale(token, request)
         else:
-            # The leader was busy sending: the election timer must not fire on the first tick after that.
+            # The transfer counts as contact with the leader, so that no election starts right after a long transfer.
             core.hear()
             self._install(token, request)
 

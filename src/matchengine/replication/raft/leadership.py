@@ -47,7 +47,8 @@ from matchengine.replication.raft.replication import (
 from matchengine.replication.raft.transfer import Transfer, best_target
 from matchengine.replication.raft.types import Entry, EntryType, Index, Server, ServerId
 
-#: The grace period of a newly added server, in election timeouts: it counts as reachable before it has responded.
+#: The grace period after a membership change, in election timeouts.  For up to this long, an added server counts as
+#: reachable without responding, and a removed server still gets appends.
 _GRACE_TIMEOUTS: Final = 5
 
 
@@ -58,7 +59,7 @@ class Leadership:
         self._core = core
         self.term = core.term
         self.peers: dict[ServerId, Progress] = {}
-        #: The voting peers, sorted by match index, highest first.
+        #: The voting peers.  ``mark_spares`` sorts this list in place, and uses the previous order to break ties.
         self._voters: list[Progress] = []
         self._removed = RemovedServers()
         self._disks = DiskComparison(core)
@@ -67,7 +68,7 @@ class Leadership:
         self.waiting_changes: deque[tuple[int, ChangeMembership]] = deque()
         #: The tick by which a removed or demoted leader must step down; None until that change is applied.
         self._leave_by: int | None = None
-        # Existing members need no grace period: the lease starts now, so they have all of it to respond.
+        # Existing members need no grace period: the lease starts now, so they have a full lease in which to respond.
         self._update_peers(core.now)
         log = core.log
         # Include the uncommitted entries of earlier terms, because committing them subtracts their size.
@@ -145,7 +146,7 @@ class Leadership:
         self._make_changes()
 
     def _make_changes(self) -> None:
-        # A loop, because a change may be refused, or commit at once in a cluster of one; then the next can start.
+        # A loop, because a change may be refused, and then the next one can start at once.
         while self.waiting_changes and self._may_change():
             key, change = self.waiting_changes.popleft()
             # Check again, because the previous change may have removed this leader.
@@ -176,7 +177,7 @@ class Leadership:
         core.membership.append(entry.index, configuration)
         self._accept(key, entry)
         self._update_peers(core.now + _GRACE_TIMEOUTS * core.ticks.election_timeout)
-        # The quorum has changed, so waiting entries and reads may have one now.
+        # The voters may have changed, so pending entries and reads may have a quorum now.
         self._advance_commit()
         self._confirm_reads()
 
@@ -184,7 +185,8 @@ class Leadership:
         """Bring ``peers`` in line with the latest configuration; new servers get a new replication session.
 
         A new server counts as reachable for the leader's lease until ``grace_until``, or until it acknowledges an
-        entry.  Commits and reads still need real responses.
+        entry.  Commits and reads still need real responses.  A removed server gets appends until ``grace_until`` at the
+        latest.
         """
         known = self.peers
         self.peers = {}
@@ -265,7 +267,7 @@ class Leadership:
             self._make_changes()
 
     def timeout_now_failed(self, peer: ServerId) -> None:
-        """The call with TimeoutNow to ``peer`` failed."""
+        """The TimeoutNow call to ``peer`` failed."""
         if self.transfer is not None and self.transfer.target == peer:
             self.transfer.call_failed()
 
@@ -463,7 +465,8 @@ class Leadership:
         # A follower that is installing a snapshot gets no appends, so there is no evidence that its disk works.
         if progress.mode is Mode.SNAPSHOT or not self._is_heard(progress):
             return False
-        # A recent late response disqualifies too: if all disks are slow, a follower may finish just before the leader.
+        # A follower that was late recently does not count either: if all disks are slow, it may have finished its write
+        # just before the leader.
         was_late = progress.late_at is not None and now - progress.late_at <= timeout
         return not was_late and progress.unanswered_for(now) < timeout // 2
 
@@ -502,7 +505,7 @@ class Leadership:
         if successor is not None:
             self._core.outbox.send(successor.server, TimeoutNow())
 
-    # --- way out ---------------------------------------------------------------------------
+    # --- output ----------------------------------------------------------------------------
 
     @property
     def has_requests(self) -> bool:

@@ -162,7 +162,7 @@ class RaftLog:
             self.last_term = entries[-1].term
 
     def truncate_from(self, index: Index) -> None:
-        """Drop ``index``, which is not committed, and all after it."""
+        """Drop the entry at ``index``, which must not be committed, and all later entries."""
         assert index > self.commit, f"log: cannot drop entry {index}, as entries up to {self.commit} are committed"
         del self._entries[index - self._base - 1 :]
         del self._sums[index - self._base :]
@@ -184,7 +184,7 @@ class RaftLog:
         self._unapplied.clear()
 
     def compact(self, snapshot: SnapshotMeta, config: RaftConfig, needed: Index) -> Index | None:
-        """Record a snapshot of our own state machine, and drop the entries that it covers, except for a trailing few.
+        """Record a snapshot of our own state machine, and drop the entries that it covers, except the trailing entries.
 
         If a follower still needs the entries from ``needed`` on, they are kept too, up to ``max_trailing_bytes``.
         Returns the last index dropped, or None.
@@ -231,8 +231,8 @@ class RaftLog:
         """Whether :meth:`take_apply` would return anything."""
         return (
             self.handed < self.commit
-            # A majority may have committed an entry before our own disk holds it.  Applying it then would let a
-            # snapshot end after our log.
+            # A majority may have committed an entry before our own disk holds it.  If we applied it then, a snapshot
+            # could include entries that the log on our disk lacks.
             and self.handed < self.durable
             and len(self._unapplied) < APPLY_BATCHES
             and not self.restoring

@@ -2,19 +2,19 @@
 
 A follower rejects an append if its log does not match at ``prev``, the index just before the new entries.  The leader
 then has to back up until the logs match.  The rejection carries the follower's last index, but that is only a hint; if
-it does not help, the leader probes earlier indexes.  In the table, a "place" is a value of ``prev``.
+it does not help, the leader probes earlier indexes.
 
     phase      the follower refuses the append after ``prev``              phase        next append begins
-    any        its log ends before ``prev``                                the same     after its last entry
-    DOUBLING   ``prev`` is not below ``floor``                             DOUBLING     1, 2, 4, ... places earlier
-    DOUBLING   ``prev`` is below ``floor``, places were skipped            SINGLE       where the search began
-    DOUBLING   ``prev`` is below ``floor``, no place was skipped           DOUBLING     earlier still
-    DOUBLING   ``prev`` is before our log, and something matched before    EXHAUSTED
-    SINGLE     ``prev`` is not below ``floor``                             SINGLE       1 place earlier
+    any        its log ends before ``prev - 1``                            the same     after its last entry
+    DOUBLING   ``prev`` is not below ``floor``                             DOUBLING     1, 2, 4, ... entries earlier
+    DOUBLING   ``prev`` is below ``floor``, indexes were skipped           SINGLE       where the search began
+    DOUBLING   ``prev`` is below ``floor``, no index was skipped           DOUBLING     earlier still
+    DOUBLING   ``prev`` is before our log, and the match index is not 0    EXHAUSTED
+    SINGLE     ``prev`` is not below ``floor``                             SINGLE       1 entry earlier
     SINGLE     ``prev`` is below ``floor``                                 EXHAUSTED
     any        the follower acknowledges an append or a snapshot           DOUBLING     (the search is over)
 
-``floor`` is the lowest index worth trying: above the match index, and not compacted out of our log.
+``floor`` is the lowest index at which it is worth beginning an append: above the match index, and still in our log.
 
 The step doubles because backing up too far only costs bytes, whereas each probe costs a round trip.  The second pass
 (SINGLE) exists because a HashiCorp Raft server that has installed a snapshot also rejects every index before the start
@@ -33,7 +33,7 @@ class SearchPhase(IntEnum):
 
     DOUBLING = 0
     SINGLE = 1
-    #: Every index of our log was rejected, so the follower needs a snapshot.
+    #: The search has found no match and has no index left to try, so the follower needs a snapshot.
     EXHAUSTED = 2
 
 
@@ -79,8 +79,9 @@ class MatchSearch:
             self.phase = SearchPhase.SINGLE
             following = self._start
         else:
-            # A rejection below the floor means that the follower has lost entries that it acknowledged.  Then back up
-            # at most to just before the oldest entry that we can send, which triggers a snapshot.
+            # A rejection below the floor means that the follower has lost entries that it acknowledged, or needs
+            # entries that we have compacted.  Then back up at most to just before the oldest entry that we can send,
+            # which triggers a snapshot.
             earliest = floor if prev >= floor else first_offered - 1
             following = max(prev + 1 - self._step, earliest, 1)
             self._step *= 2

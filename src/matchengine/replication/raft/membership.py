@@ -1,7 +1,7 @@
 """Tracks the configuration in effect: the latest one in the log, committed or not (section 6).
 
-A server cannot wait for a configuration to commit, because committing it already takes the new quorum.  So truncating
-the log may remove a configuration, and the server then falls back to the previous one.
+A server cannot wait for a configuration to commit before using it, because the commit itself needs the new quorum.  So
+truncating the log may remove the configuration in effect, and the server then falls back to the previous one.
 """
 
 from __future__ import annotations
@@ -86,11 +86,12 @@ class Membership:
         return next((server.id for server in self.latest.servers if server.address == address), "")
 
     def may_stand(self, server_id: ServerId) -> bool:
-        """Whether this id may start an election: it is a voter in one of the last two configurations.
+        """Whether this id may start an election.
 
-        The latest configuration may never be committed.  If it alone counted, it could happen that no server can win,
-        whether it has that configuration or not (thesis section 4.2.2).  Two are enough, because a leader appends a
-        change only after the previous one is committed.
+        It must be a voter in the latest configuration or, until that is known to be committed, in the previous one.  A
+        server that an uncommitted change removes may be the only one whose log is recent enough to win (thesis section
+        4.2.2).  Older configurations do not matter, because a leader appends a change only after the previous one is
+        committed.
         """
         return any(self._history[at][1].is_voter(server_id) for at in range(-min(2, len(self._history)), 0))
 
@@ -98,8 +99,8 @@ class Membership:
 def configurations_in(entries: tuple[Entry, ...]) -> list[tuple[Index, Configuration]]:
     """The configurations among ``entries``; raises ValueError if one is malformed or breaks a rule for members.
 
-    Entries are passed on byte for byte, and HashiCorp Raft crashes on some configurations that our decoder accepts.  So
-    only the exact encoding that HashiCorp Raft writes is accepted.
+    Entries are replicated to other servers byte for byte, and HashiCorp Raft crashes on some configurations that our
+    decoder accepts.  So only the exact encoding that HashiCorp Raft writes is accepted.
     """
     return [(e.index, _configuration_in(e)) for e in entries if e.type is EntryType.CONFIGURATION]
 

@@ -8,8 +8,8 @@ from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Configuration, S
 
 
 def check_configuration(configuration: Configuration) -> None:
-    """Raise ValueError for invalid members (see :func:`check_members`), or if it is too large for an entry."""
-    # Decoding enforces the same limits.  An entry that exceeds them could be committed and then never be read back.
+    """Raise ValueError if the configuration has invalid members (see :func:`check_members`) or is too large."""
+    # The decoder limits the number of servers too, so an entry with more could be written but never read back.
     if len(configuration.servers) > MAX_SERVERS:
         raise ValueError(f"{len(configuration.servers)} servers in configuration are more than {MAX_SERVERS}")
     check_members(configuration)

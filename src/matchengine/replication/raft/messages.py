@@ -17,7 +17,7 @@ from matchengine.replication.raft.types import Entry, Index, ServerId, SnapshotM
 class AppendEntries(msgspec.Struct, frozen=True, gc=False):
     """Replicate ``entries`` after (``prev_log_index``, ``prev_log_term``); section 5.3.
 
-    If everything but ``term`` is zero it is a heartbeat, which proves leadership and says nothing about the log.
+    A request that carries only ``term`` is a heartbeat, which asserts leadership and says nothing about the log.
     """
 
     term: Term
@@ -103,7 +103,7 @@ class InstallSnapshot(msgspec.Struct, frozen=True, gc=False):
 
 
 class InstallSnapshotResponse(msgspec.Struct, frozen=True, gc=False):
-    """The answer to :class:`InstallSnapshot`, sent once the state machine has been restored."""
+    """The answer to :class:`InstallSnapshot`.  If the follower restores the snapshot, it answers only afterwards."""
 
     term: Term
     success: bool

@@ -15,7 +15,7 @@ from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.ready import Accepted, Finished, ReadReady, ReceiveSnapshot, Refused, Respond, Send
 from matchengine.replication.raft.types import Index, Server, SnapshotMeta
 
-#: How many messages may wait for one write; far more than a leader has in flight.
+#: How many responses may wait for one write; far more than the requests that a leader has in flight to one follower.
 _MAX_HELD: Final = 1024
 
 

@@ -17,11 +17,12 @@ from typing import Final
 from matchengine.replication.raft.settings import Ticks, Timing
 from matchengine.replication.raft.types import ServerId, Term
 
-#: The longest timeout, in multiples of the profile's.
+#: A timeout is widened to at most this multiple of its value in the timing profile.
 WIDEST: Final = 5
-#: A timeout is this multiple of the slowest delay, because an election needs the candidate's write and a voter's.
+#: The election timeout is widened to cover this multiple of the slowest delay, because an election needs two writes in
+#: a row: the candidate's, then a voter's.
 _MARGIN: Final = 3
-#: Timeouts change in steps of half the profile's, so that there are few changes to log.
+#: Timeouts change in steps of the profile's value divided by this number, so that there are few changes to log.
 _STEPS: Final = 2
 #: Measured delays are forgotten after this time at the earliest, and twice this time at the latest.
 MEMORY_MS: Final = 30_000

@@ -8,7 +8,7 @@ are sent besides.
     PROBE      an append is sent (sent)                       PROBE, with an outstanding request
     PROBE      a snapshot is sent (sent_snapshot)             SNAPSHOT
     PROBE      an append is acknowledged (matched)            REPLICATE
-    PROBE      refused, unanswered, no snapshot fits          PROBE, nothing is sent before ``retry_at``
+    PROBE      refused, unanswered, or our snapshot too old   PROBE, nothing is sent before ``retry_at``
     REPLICATE  an append is sent (sent)                       REPLICATE, with less room in the window
     REPLICATE  refused, unanswered (rejected, fell_silent)    PROBE
     REPLICATE  the next entry is compacted away               SNAPSHOT (sent_snapshot) or PROBE (fell_behind)
@@ -140,7 +140,7 @@ class Progress:
 
     @property
     def needed_from(self) -> Index:
-        """The first entry that the follower will need after a snapshot in flight, if any, is installed."""
+        """The first entry that the follower needs: the one after the snapshot in flight, or else after ``match``."""
         if isinstance(self.outstanding, InstallSnapshot):
             return self.outstanding.snapshot.index + 1
         return self.match + 1
@@ -222,13 +222,13 @@ class Progress:
         return True
 
     def fell_silent(self, request: AppendEntries | InstallSnapshot) -> bool:
-        """Handle a request that got no response; returns False if the request is stale."""
+        """Handle a request that got no response, or a refused snapshot; returns False if the request is stale."""
         # In PROBE and SNAPSHOT, older appends have already been abandoned, so their loss changes nothing.
         if request is not self.outstanding and self.mode is not Mode.REPLICATE:
             return False
         self.outstanding = None
         if self.mode is Mode.REPLICATE:
-            # Everything sent after the lost request will be refused.
+            # If the request never arrived, the follower will reject all later appends, so resend from the match index.
             self.next = self.match + 1
         self.mode = Mode.PROBE
         self.sent_commit = 0

@@ -1,4 +1,4 @@
-"""The ``Raft`` class, the only interface of the core: events, ticks and proposals in, ``Ready`` out.
+"""The ``Raft`` class, through which the core is driven: events, ticks and proposals in, ``Ready`` out.
 
 The core does no IO and has no clock, no threads and no random numbers of its own.  Each call of :meth:`Raft.step`,
 :meth:`Raft.tick` or :meth:`Raft.propose` changes the state at once and accumulates work for the driver.
@@ -211,18 +211,18 @@ class Raft:
         return ready
 
     def status(self) -> Status:
-        """This server's state for observers, copied."""
+        """A copy of this server's state, for observers."""
         return status_of(self._core, self._leadership)
 
     @property
     def core(self) -> Core:
-        """The state itself, for tests and checkers that inspect every step; read-only."""
+        """The live state, for the driver, tests and checkers to read without a copy; they must not change it."""
         return self._core
 
     # --- roles -----------------------------------------------------------------------------
 
     def _settle(self) -> None:
-        """Create or drop the ``Leadership`` if the event has won an election or ended this server's lead."""
+        """Create the ``Leadership`` if this server has just won an election, or drop it if it has stepped down."""
         core = self._core
         # This runs after the handler, which may step down while it is still using the ``Leadership``.
         if core.role is _CANDIDATE and self._candidacy.is_won:
@@ -261,8 +261,8 @@ class Raft:
     def _timeout_now(self, event: Received) -> None:
         """Start an election at once if the leader asks for it (thesis section 3.10)."""
         core = self._core
-        # Only the leader may ask, or any server could force an election.  Such a call is not counted as a protocol
-        # violation, because it may come from a leader that was deposed in the meantime.
+        # Only the leader may ask, or any server could force an election.  A call from another server is not counted as
+        # a protocol violation, because that server may be a leader that was deposed in the meantime.
         if not may_hand_over(core, event):
             text = f"{event.sender!r} does not lead term {core.term}, so it cannot hand leadership over"
             core.outbox.fail(event.token, text)

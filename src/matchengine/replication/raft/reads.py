@@ -5,7 +5,7 @@ serves a read.
 
 Rules of this file.  A read belongs to a round that begins after the read has arrived.  A round is confirmed once a
 majority of the voters has answered, in the current term, requests that were made after it began.  Many reads share a
-round.  Every request carries the number of the newest round, so any later one makes up for a lost heartbeat.
+round.  Every append is tagged with the newest round's number, so any later append makes up for a lost heartbeat.
 Unconfirmed rounds delay a new round only until the next tick, unless there are ``MAX_ROUNDS`` of them.
 """
 
@@ -66,7 +66,7 @@ class ReadRounds:
         self.newest += 1
         self._has_waited = False
         self._rounds.append(_Round(self.newest, commit, tuple(self._waiting)))
-        # Later reads need a new round: this round's responses cannot prove that we still led when they arrived.
+        # Later reads need a new round: this round's responses cannot prove that we still led when those reads arrived.
         self._waiting.clear()
 
     def confirm(self, number: int) -> list[tuple[int, Index]]:

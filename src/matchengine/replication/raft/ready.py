@@ -10,12 +10,12 @@ from matchengine.replication.raft.types import Entry, HardState, Index, Role, Se
 
 
 class Write(msgspec.Struct, frozen=True):
-    """One atomic step for the disk; its parts are performed in the order of the fields."""
+    """One batch of changes for the disk; its parts are performed in the order of the fields."""
 
     #: Writes are numbered without gaps, and go to the disk in this order; several may be pending.
     number: int
     hard_state: HardState | None = None
-    #: Drop the whole log, which continues after this snapshot; the snapshot is durable already.
+    #: Drop the whole log and start a new one after this snapshot, which is already durable.
     reset: SnapshotMeta | None = None
     #: Drop the entry at this index and all after it.
     truncate_from: Index | None = None

@@ -34,8 +34,8 @@ class RemovedServers:
         self.servers: dict[ServerId, _Removed] = {}
 
     def begin(self, progress: Progress, removal: Index, until: int) -> None:
-        """Continue to replicate to a removed server up to the entry ``removal``, unless it is far behind."""
-        # A server that is not told may keep requesting votes, but the members refuse them (see ``voting.py``).
+        """Keep replicating to the server that the entry ``removal`` removes, but only if it is in REPLICATE mode."""
+        # A server that never learns of its removal may keep requesting votes, but members refuse it (``voting.py``).
         if progress.mode is Mode.REPLICATE:
             self.servers[progress.server.id] = _Removed(progress, removal, until)
 
@@ -45,11 +45,11 @@ class RemovedServers:
         return None if removed is None else removed.progress
 
     def all(self) -> Iterable[Progress]:
-        """The servers to replicate to beside the members."""
+        """The progress of each removed server that the leader still replicates to."""
         return [removed.progress for removed in self.servers.values()] if self.servers else ()
 
     def acknowledged(self, server_id: ServerId, request: AppendEntries) -> None:
-        """A removed server acknowledged ``request``, so it knows the commit index in it."""
+        """Stop tracking a removed server if, by acknowledging ``request``, it has learned of its committed removal."""
         removed = self.servers.get(server_id)
         # A follower commits only what it holds, so the commit index in the request is not enough by itself.
         if removed is not None and min(request.leader_commit, removed.progress.match) >= removed.removal:

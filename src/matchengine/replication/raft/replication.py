@@ -14,15 +14,16 @@ from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.reads import MAX_ROUNDS
 from matchengine.replication.raft.types import SnapshotMeta
 
-#: How many heartbeats to one follower may be in flight.  Several are allowed, so that one lost call does not look like
-#: a failed leader.  The limit keeps calls to a dead server from piling up.
+#: How many heartbeats to one follower may be in flight, not counting the extra ones for read rounds.  Several are
+#: allowed, so that one lost call does not look like a failed leader.  The limit keeps calls to a dead server from
+#: piling up.
 MAX_HEARTBEATS = 8
 # These are read for every follower after every event; in Python 3.11 an enum member is slower to look up than a global.
 _REPLICATE: Final = Mode.REPLICATE
 _SINGLE: Final = SearchPhase.SINGLE
 _EXHAUSTED: Final = SearchPhase.EXHAUSTED
-#: After this many failed attempts the newest snapshot is sent although the follower may have applied more.  With
-#: backoff, these attempts take at least a third of a second.
+#: If no newer snapshot can be expected, the leader sends its current one after this many failed attempts, although the
+#: follower may have applied more.  With backoff, these attempts take about a third of a second in the fast profile.
 _ATTEMPTS_BEFORE_OLDER_SNAPSHOT: Final = 6
 
 
@@ -122,16 +123,19 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
     ):
         _send_snapshot(core, progress, snapshot)
     else:
-        core.outbox.wants_snapshot = core.can_snapshot  # not after a failure: each attempt pauses the state machine
+        # Do not ask again after a snapshot has failed, because each attempt pauses the state machine.
+        core.outbox.wants_snapshot = core.can_snapshot
         progress.fell_behind()  # leaves REPLICATE, which ignores the backoff
         progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
 
 
 def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) -> bool:
-    """Whether waiting for a newer snapshot is futile: snapshots fail, or nothing newer has been committed.
+    """Whether to stop waiting for a newer snapshot, and send ``snapshot`` although the follower may have applied more.
 
-    Commits can stop for good if there is no quorum without this follower.  In either case the older snapshot is sent
-    after all.  That is safe for a native follower: if it rejects every append, it has applied nothing beyond the
+    The leader gives up after several attempts if its state machine cannot take snapshots, or if nothing has been
+    committed since ``snapshot``.  Commits can stop for good if there is no quorum without this follower.
+
+    The old snapshot is safe for a native follower: if it rejects every append, it has applied nothing beyond the
     snapshot.  A HashiCorp Raft follower may be rolled back, but then reapplies the later entries; without the snapshot
     it would be stuck, and perhaps the cluster too.
     """
@@ -180,7 +184,7 @@ def mark_spares(voters: list[Progress], needed: int) -> None:
 
 
 def ask_for_confirmation(core: Core, voters: list[Progress], needed: int, read_round: int) -> None:
-    """Send a heartbeat now to the ``needed`` voters with the newest confirmed rounds, and soon to the others.
+    """Send a heartbeat now to the ``needed`` voters that acknowledged the newest read rounds, and soon to the others.
 
     If a chosen voter is slow or silent, another voter's deferred heartbeat confirms the round, and that voter is chosen
     next time.
@@ -210,7 +214,10 @@ def commit_interval(core: Core, progress: Progress) -> int:
 
 
 def apply_can_wait(core: Core, waited: int) -> bool:
-    """Whether a follower may defer applying, to acknowledge new entries first; it has deferred ``waited`` ticks."""
+    """Whether a follower may put off applying committed entries, in order to acknowledge new entries first.
+
+    ``waited`` is the number of ticks for which the committed entries have waited already.
+    """
     log = core.log
     return (
         waited < core.config.max_lag_ticks

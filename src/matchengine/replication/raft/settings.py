@@ -17,10 +17,10 @@ class Timing(msgspec.Struct, frozen=True):
     #: A follower starts an election after this time without a leader; a candidate retries after election_timeout_ms.
     heartbeat_timeout_ms: int
     election_timeout_ms: int
-    #: A leader steps down after this time without responses from a majority.  At most the heartbeat timeout, so that
-    #: it steps down before its followers elect a new leader.
+    #: A leader steps down after this time without responses from a majority.  The lease must not exceed the heartbeat
+    #: timeout, so that the leader steps down before its followers elect a new one.
     leader_lease_timeout_ms: int
-    #: A new commit index is sent after this time, unless entries carry it sooner.
+    #: If no new entries carry a new commit index, it is sent by itself once this time has passed since the last append.
     commit_interval_ms: int
 
 
@@ -63,7 +63,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
     id: ServerId
     address: str
     timing: Timing = FAST
-    #: Limits for one append.  The follower syncs once per append, so larger appends mean fewer syncs but more latency.
+    #: Limits for one append.  The entries of an append share one sync on the follower, so larger appends mean fewer
+    #: syncs but more latency.
     max_append_entries: int = 64
     max_append_bytes: int = 1024 * 1024
     #: The in-flight window: limits for the unanswered appends to one follower.
@@ -76,7 +77,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: ticks and batched (see ``replication.py``).  More than ``max_lag_bytes`` of entries are never deferred.
     max_lag_ticks: int = 0
     max_lag_bytes: int = 32 * 1024
-    #: Limits for uncommitted entries, beyond which ``propose`` refuses.
+    #: Limits beyond which a leader refuses proposals: on the uncommitted entries, on the size of one entry, and on the
+    #: number of queued membership changes.
     max_uncommitted_entries: int = 64 * 1024
     max_uncommitted_bytes: int = 64 * 1024 * 1024
     max_entry_bytes: int = MAX_ENTRY_BYTES
@@ -87,8 +89,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: How much of the log is kept after a snapshot, for followers that lag a little.
     trailing_entries: int = 10240
     trailing_bytes: int = 8 * 1024 * 1024
-    #: The larger limit for a follower that is catching up.  It must cover the entries appended while a snapshot
-    #: installs.
+    #: How much of the log is kept at most if a follower that is catching up needs more than the trailing entries.  It
+    #: must cover the entries that are appended while the follower installs a snapshot.
     max_trailing_bytes: int = 48 * 1024 * 1024
 
     def __post_init__(self) -> None:
@@ -102,7 +104,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in self.__struct_fields__[3:]:
             # 0 is valid for the trailing and lag limits.  Any other limit of 0 would block all progress.
             _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
-        # With longer ticks, half a heartbeat timeout may be 0 ticks.  Then the commit index would always be due again.
+        # The leader resends its commit index every half heartbeat timeout.  With a longer tick, that period could round
+        # down to 0 ticks, and the leader would resend without a pause.
         if t.tick_ms > t.heartbeat_interval_ms:
             raise ValueError(
                 f"timing.tick_ms: {t.tick_ms} is above the heartbeat interval of {t.heartbeat_interval_ms}"

@@ -7,8 +7,11 @@
     TimeoutNow                         (has none)                        (has none)
     any response                       ignored                           entered, as a follower; the leader is unknown
 
-The only other change of term is a candidate's increment (``Core.become_candidate``).  In all cases ``Core`` queues term
-and vote for the disk, and holds back every message that relies on them until they are durable.
+A pre-vote response is an exception: it echoes the proposed term, so its term is entered only if it is higher still.
+
+The term changes in only two other places: a candidate increments it (``Core.become_candidate``), and a server that
+starts with a snapshot of a later term enters that term.  In all cases ``Core`` queues term and vote for the disk, and
+holds back every message that relies on them until they are durable.
 """
 
 from __future__ import annotations
@@ -93,8 +96,8 @@ def identified(core: Core, received: Received) -> Received:
 
 
 def ballot_name(received: Received) -> ServerId:
-    """The name under which a vote for the sender is recorded; an address in place of an id is marked."""
-    # Otherwise a server whose id equals that address could get a second vote in the same term.
+    """The name under which a vote for the sender is recorded: its id, or else its address with a prefix."""
+    # Without the prefix, a server whose id equals that address could get a second vote from us in the same term.
     if received.is_nameless and received.sender == received.sender_address:
         return _NO_ID + received.sender
     return received.sender
@@ -111,7 +114,7 @@ def may_hand_over(core: Core, received: Received) -> bool:
 
 
 def contradicts_leader(core: Core, received: Received) -> bool:
-    """Whether the sender claims to lead the current term, of which another server is known to be the leader."""
+    """Whether the sender claims to lead the current term although another server is known to lead it."""
     # Without ids there is no telling: the name that we derive from an address may change with the configuration.
     if received.is_nameless or core.leader_is_nameless:
         return False

@@ -20,7 +20,7 @@ class Transfer:
 
     def __init__(self, core: Core, key: int, target: Progress) -> None:
         self._core = core
-        #: When TimeoutNow was sent; -1 while it has to be sent.
+        #: The tick at which TimeoutNow was sent; -1 if it has not been sent yet, or the call failed.
         self._asked_at = -1
         self.key = key
         self.target = target.server.id

@@ -15,8 +15,8 @@ Term: TypeAlias = int
 Index: TypeAlias = int
 ServerId: TypeAlias = str
 
-#: Largest ``Entry.data`` plus ``Entry.extensions`` that a leader accepts, in bytes.  64 of them, which is the most that
-#: one request holds, stay below the 4 MiB that gRPC receives by default.
+#: Largest ``Entry.data`` plus ``Entry.extensions`` that a leader accepts, in bytes.  An append holds at most 64 entries
+#: by default, and 64 entries of this size stay below gRPC's default message limit of 4 MiB.
 MAX_ENTRY_BYTES = 60 * 1024
 
 
@@ -55,11 +55,13 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     """One entry of the replicated log.
 
     ``data`` and ``extensions`` are opaque.  ``appended_at`` is the leader's wall clock when it appended the entry, in
-    nanoseconds since the epoch, or 0; only the state machine uses it.  ``level`` is the cluster's machine level at this
-    entry, ``library_level`` its library level, and ``client`` is the name of the session that sent the command.
-    ``is_checked`` says that the leader's :class:`matchengine.Machine` has read the command completely.  ``place``
-    is the command's position in its log entry, from 0.  These five fields are set when the entry is executed, and
-    are neither stored nor sent.
+    nanoseconds since the epoch, or 0; no decision of Raft depends on it.
+
+    The last five fields are set when the entry is executed, and are neither stored nor sent.  ``level`` and
+    ``library_level`` are the cluster's machine level and library level at this entry.  ``client`` is the name of the
+    session that sent the command.  ``is_checked`` says that the leader verified, before it appended the command, that
+    its :class:`matchengine.Machine` can decode every field.  One log entry may hold several commands, and ``place`` is
+    this command's position among them, from 0.
     """
 
     index: Index
@@ -86,7 +88,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class HardState(msgspec.Struct, frozen=True, gc=False):
-    """What must be durable before any message that relies on it is sent (figure 2).
+    """The current term and vote, which must be durable before any message that relies on them is sent (figure 2).
 
     ``voted_for`` is the server id that got this node's vote in ``term``, or ``""``.
     """

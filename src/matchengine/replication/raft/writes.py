@@ -3,9 +3,9 @@
 Writes complete asynchronously, and the log may be truncated in the meantime.  The core has to know which write makes an
 entry, term or vote durable, because messages that rely on them wait for that write.
 
-Rules of this file.  Writes are numbered without gaps.  The *current* write has not been handed out yet and gathers
-changes until it is.  A pending write makes the entries up to its ``upto`` durable.  A truncation lowers ``upto``, so
-that a late completion does not count for other entries that took the same indexes afterwards.
+Rules of this file.  Writes are numbered without gaps.  The *current* write gathers changes until it is handed to the
+driver, and is then *pending*.  A pending write makes the entries up to its ``upto`` durable.  A truncation lowers
+``upto``, so that a late completion does not count for other entries that took the same indexes afterwards.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class Writes:
             self._handed_upto = index - 1
 
     def reset(self, snapshot: SnapshotMeta) -> None:
-        """The log was dropped and continues after ``snapshot``."""
+        """The log was dropped, and a new one begins after ``snapshot``."""
         # The pending writes belong to the discarded log, so they make no entry of the new log durable.
         for pending in self._pending:
             pending.upto = 0
