@@ -3,8 +3,8 @@
 A gateway's batch combines the requests of many clients.  If a few of those requests are late or are retries, they have
 to be handled apart from the rest of the batch.
 
-Rules of this file.  The results are replicated, so nothing here raises an error, whatever bytes it gets.  Commands are
-identified by their position in the batch, as in reports.
+Rules of this file.  The results are replicated, so nothing here raises an error, whatever bytes a client has sent.
+Commands are identified by their position in the batch, as in reports.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def only_commands(batch: bytes, wanted: Sequence[range]) -> bytes:
 
 
 def _kept_records(orders: bytes, wanted: Sequence[range]) -> list[bool]:
-    """For each record, whether it is a wanted command, or has the attributes or conditions of one."""
+    """For each record, whether it is a wanted command, or a TERMS record that belongs to a wanted command."""
     count = batch_header(orders).count
     types = command_types(orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + count * COMMAND_BYTES])
     if len(types) != count:
@@ -91,7 +91,7 @@ def _only_records(orders: bytes, is_kept: list[bool], kept_before: list[int]) ->
 def partial_answers(answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
     """For each range of commands, an answer with only their reports; None if it would exceed ``max_bytes``.
 
-    The ``answer`` is in chunks of whole reports, as the engine makes them.  Only the results are copied.
+    The ``answer`` is in chunks of whole reports, as the engine makes them.  Only the selected reports are copied.
     """
     header = answer_header(answer[0])
     if header.kind != KIND_ORDERS:

@@ -1,4 +1,4 @@
-"""Posts the balance changes that the engine makes outside matching: funding and busts.
+"""Posts the balance changes that the engine makes outside matching: funding, busts and futures transfers.
 
 Rules of this file.  A balance changes here only through a full report's movements, so the journal accounts for every
 unit.

@@ -1,8 +1,8 @@
 """The interface between the engine and the order books, which the kernel and the reference book both implement.
 
 Rules of this file.  Given the same calls, both implementations return the same results, byte for byte.  Results depend
-neither on the seed nor on where a step ends.  The engine passes only instruments that exist, and numbers that fit their
-fields.
+neither on the hash seed nor on how a batch is divided into steps.  The engine passes only instruments that exist, and
+numbers that fit their fields.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ class BatchOutcome(msgspec.Struct, gc=False):
     has the same form, and reports time-driven events, such as expiries, that preceded the commands.  It is empty if
     there were none.
 
-    The other fields are empty unless the books are recorded.  ``full_reports`` begins with the full reports of the
-    notices.  ``phases`` has (instrument, phase) for each phase change.  ``sequences`` has (instrument, old sequence,
-    new sequence), in the order of the instruments' first reports.
+    The other fields are empty unless the books were created with ``is_recorded``.  ``full_reports`` begins with the
+    full reports of the notices.  ``phases`` has (instrument, phase) for each phase change.  ``sequences`` has
+    (instrument, old sequence, new sequence), in the order of the instruments' first reports.
     """
 
     answer: tuple[bytes, ...]
@@ -55,10 +55,11 @@ class BatchOutcome(msgspec.Struct, gc=False):
 
 
 class Clearance(msgspec.Struct, frozen=True, gc=False):
-    """The clearing house's pre-trade verdict on an order or amendment, whose position limit it has checked.
+    """The terms on which the clearing house lets an order or an amendment into the books.
 
     The order may trade up to ``worst_price``, and is cancelled with ``reason`` if it would trade further.  If
-    ``is_unlimited``, it is exempt from the maximums for quantity, notional, open orders and order rate.
+    ``is_unlimited``, it is exempt from the maximums for quantity, notional, open orders and order rate.  The books skip
+    their check of the position limit, because the clearing house has its own.
     """
 
     worst_price: int
@@ -84,7 +85,7 @@ def answer_in_chunks(reports: list[bytes], time: int) -> tuple[bytes, ...]:
 class FrozenBooks(Protocol):
     """A point-in-time copy of the books, read as sections of a :mod:`~matchengine.exchange.snapshot` at their level.
 
-    Each section can be read once, on any thread.  Chunks have at most 1 MiB, and are produced on demand.
+    Each section can be read once, on any thread.  Chunks are produced on demand, and can exceed 1 MiB.
     """
 
     def statistics(self) -> bytes:
@@ -101,13 +102,13 @@ class FrozenBooks(Protocol):
 
 
 class OpenOrders(Protocol):
-    """Executes batches, and knows the open orders: the books, or the clearing house in front of them."""
+    """Executes batches and looks up open orders.  Both the books and the clearing house implement this interface."""
 
     def begin(self, batch: bytes, time: int, index: int) -> None:
         """Start executing ``batch`` (a header and complete command records) at this exchange time and log index."""
 
     def step(self, work: int) -> bool:
-        """Do as much work as ``work`` commands and fills take in the kernel; returns whether the batch is done."""
+        """Continue for about as long as the kernel needs for ``work`` commands and fills; True if the batch is done."""
 
     def finish(self) -> BatchOutcome:
         """End a completed batch, and return its outputs."""
@@ -115,8 +116,8 @@ class OpenOrders(Protocol):
     def own_reports(self, reports: bytes, start: int, granted: list[AccountRange] | None) -> bytes:
         """Filter the last batch's reports, starting at the byte ``start``, down to those that its sender may see.
 
-        A report about an account other than its command's is dropped if the instrument is anonymous, or if the account
-        is not in ``granted``.  ``granted`` is sorted; None means all accounts.
+        A report about the command's own account is always kept.  Any other report is dropped if the instrument is
+        anonymous, or if the report's account is not in ``granted``.  ``granted`` is sorted; None means all accounts.
         """
 
     def next_end(self) -> int:
@@ -138,7 +139,7 @@ class OpenOrders(Protocol):
         """The packed full report of the type ORDER_STATUS for an open order; KeyError if there is none."""
 
     def text(self, account: int, number: int) -> str:
-        """The text of a client id from :data:`~.client_ids.FIRST_TEXT` on, or "" if it is not known."""
+        """The text of a hashed client id, whose number is at least :data:`~.client_ids.FIRST_TEXT`; "" if unknown."""
 
 
 class Books(OpenOrders, Protocol):
@@ -161,10 +162,13 @@ class Books(OpenOrders, Protocol):
         """Whether any instrument is anonymous."""
 
     def begin_cleared(self, batch: bytes, time: int, index: int, clearance: Clearance) -> None:
-        """Like :meth:`begin`, for one cleared command in a contract.  No time-driven event may be due."""
+        """Like :meth:`begin`, for one futures command with its ``clearance``.  No time-driven event may be due."""
 
     def set_outside_orders(self, account: int, count: int) -> None:
-        """Count ``count`` orders held outside the books towards a known account's MAX_ORDERS.  Not in snapshots."""
+        """Set how many orders of a registered account wait in the clearing house; they count towards its MAX_ORDERS.
+
+        Snapshots of the books do not store this count.
+        """
 
     def count_message(self, account: int, time: int) -> int:
         """Count an order against its account's MAX_RATE; returns TOO_FAST if the limit is exhausted, otherwise 0."""
@@ -192,10 +196,10 @@ class Books(OpenOrders, Protocol):
         """Put a higher feature level in force."""
 
     def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None:
-        """Mark the end of the trading day as due since ``time``, now or earlier, for an instrument with a calendar.
+        """Make the trading day of an instrument with a calendar end at ``time``, which is now or in the past.
 
-        A batch has to follow at once, because snapshots do not store this mark.  That batch ends the day, or closes the
-        instrument, before any other due event can cause a trade.
+        With ``is_close``, the instrument closes too.  Snapshots do not store that flag, so a batch has to follow at
+        once.  That batch ends the day, or closes the instrument, before any other due event can cause a trade.
         """
 
     def turn_back(self, time: int, by: int) -> Iterator[None]:
@@ -216,7 +220,7 @@ class Books(OpenOrders, Protocol):
         """An account's balance of an asset; zeros if either is unknown."""
 
     def held_assets(self, account: int) -> list[int]:
-        """The assets of which an account has anything, free or locked, in any order."""
+        """The assets in which an account has a non-zero balance, free or locked, in any order."""
 
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
         """(account, asset, free, locked, reserved) of every balance, in any order; some rows may be all zeros."""
@@ -237,7 +241,7 @@ class Books(OpenOrders, Protocol):
         """How many accounts count towards MAX_ACCOUNTS."""
 
     def has_room_for(self, account: int) -> bool:
-        """Whether the account is, or can become, one of the first MAX_ACCOUNTS accounts, which alone may trade."""
+        """Whether the account is, or can become, one of the first MAX_ACCOUNTS accounts.  Only those may trade."""
 
     def has_room_for_all(self, accounts: set[int]) -> bool:
         """Whether the new accounts among these could all be registered without exceeding MAX_ACCOUNTS."""

@@ -13,13 +13,13 @@ HIGHEST_LIMITS: Final[dict[int, int]] = {
     Limit.BLOCKED: 1,
     Limit.GROUP: 2**32 - 1,
 }
-#: The units of the per-instrument limits.
+#: The units of the per-instrument limits, other than the fee rates.
 LIMIT_UNITS: Final = {
     Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
     Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
     Limit.MAX_POSITION: Unit.LOTS,
 }
-#: An account's own fee rates in one instrument, and the rules that they replace.
+#: The limits that hold an account's own fee rates in an instrument, each with the instrument rule that it overrides.
 OWN_RATES: Final[dict[int, Rule]] = {Limit.MAKER_FEE: Rule.MAKER_FEE, Limit.TAKER_FEE: Rule.TAKER_FEE}
 
 
@@ -31,7 +31,8 @@ class RuleValues(NamedTuple):
     level: int = 0
 
 
-#: Validation, formatting and unit conversion are all driven by this table.  Only the kernel has its own checks.
+#: The unit and the valid values of each rule.  Python code validates, formats and converts rules by this table; the
+#: kernel has its own checks.
 RULES: Final[dict[int, RuleValues]] = {
     Rule.PHASE: RuleValues(),
     Rule.LOW_PRICE: RuleValues(Unit.TICKS),

@@ -49,7 +49,7 @@ from matchengine.exchange.types import (
     Unit,
 )
 
-#: The ids of busted trades are kept for ever, and this many fit into one chunk of a snapshot.
+#: The maximum number of busts.  The ids of busted trades are kept for ever, and this many fit into one snapshot chunk.
 MAX_BUSTS: Final = 131_071
 
 _COUNT: Final = Struct("<I")
@@ -205,7 +205,7 @@ def _open_order(order_id: int, books: Books) -> FullReport | None:
 
 
 def _held_asset(order: FullReport, books: Books) -> int | None:
-    """The asset that an open order's hold locks; None without assets, or for a market buy that waits for an auction."""
+    """The asset that an order's hold locks; None if the instrument has no assets, or for a market buy in an auction."""
     if (assets := books.assets(order.instrument)) is None:
         return None
     if order.side == Side.SELL:
@@ -269,8 +269,9 @@ def _opposites(
     fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting
 ) -> Iterator[FullReport]:
     """The reversing report for each party, each followed by the fee account's report if there was a fee."""
-    # If one party covers the other, reverse its side first: it may need the proceeds to pay.  Otherwise reverse a
-    # rebate first, because the fee account may need that money to refund the other side's fee.
+    # If the covering account is a party to the trade, reverse its fill first: it may need the proceeds to pay for the
+    # other party.  Otherwise reverse a rebate first, because the fee account may need that money to refund the other
+    # party's fee.
     first = cover if setting.is_fair else None
     for fill in sorted(fills, key=lambda each: (each.account != first, each.settlement.fee if each.settlement else 0)):
         report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **orders.state(fill))
@@ -288,7 +289,10 @@ def _opposites(
 
 
 def _fee_account(instrument: int, traded: InstrumentAssets, setting: BustSetting) -> int:
-    """The market's current fee account.  A symbol that was relisted with other assets counts as another market."""
+    """The account that refunds a fee: from FAIR_BUSTS on, the fee account of the symbol's latest instrument.
+
+    A relisting with other assets counts as another market, and is skipped.
+    """
     heirs = _with_symbol(instrument, setting.instruments) if setting.is_fair else ()
     for heir in reversed(heirs):
         assets = setting.bookings.books.assets(heir.number)
@@ -332,7 +336,7 @@ class _Plan:
         for asset, change in _changes(report).items():
             if (missing := self._missing(account, asset, -change)) > 0:
                 if settled and self._is_taken_over:
-                    # The cover takes whole lots at the price of the trade, so the party keeps nothing for free.
+                    # The covering account takes over whole lots at the trade price, so the party gets nothing for free.
                     per_lot = settled.paid // report.last_qty
                     lots_taken = min(-(-missing // per_lot), report.last_qty)
                     missing = max(missing, lots_taken * per_lot)
@@ -389,7 +393,7 @@ class _Correction(msgspec.Struct, frozen=True):
 
 
 def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
-    """The correction for a booked fill; None if it is fractional after a change of tick size or lot size."""
+    """What to subtract from a position to undo a fill; None if a change of tick or lot size makes that fractional."""
     instruments, books = setting.instruments, setting.bookings.books
     # Such a change moves the positions to the next instrument with the symbol.
     traded, *_ = heirs = _with_symbol(fill.instrument, instruments)

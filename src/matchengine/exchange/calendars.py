@@ -4,9 +4,10 @@ Replicas must agree on when a phase begins, but their time zone databases may di
 calendar's definition into instants and replicates those through the log.
 
 Rules of this file.  A definition is opaque text here.  Between two batches, every stored instant is later than the
-exchange time.  A calendar never ends a halt.  It starts phases by rule changes, as an operator would.  From
-the level SCHEDULED_UNCROSSINGS on, changing a calendar never causes a trade, and the books end the trading day
-themselves.  The calendar must pass them the day's end time (``end_day_at``) before they process other due events.
+exchange time.  A calendar never ends a halt.  It starts phases by rule changes, as an operator would.  From the level
+SCHEDULED_UNCROSSINGS on, changing a calendar's definition or instruments never causes a trade, and the books end the
+trading day themselves.  The calendar must pass them the day's end time (``end_day_at``) before they process other due
+events.
 
 ::
 
@@ -15,7 +16,8 @@ themselves.  The calendar must pass them the day's end time (``end_day_at``) bef
                 | (i64 time | u8 event)*
     table     = u32 calendars | (u8 length | name | u32 instruments | u32 instrument* | timetable)*, by name
 
-Only ASSIGN has instruments, and only SET and EXTEND have a timetable.  In the table, ``since`` is 0.
+Only ASSIGN has instruments, and only SET and EXTEND have a timetable.  ``table`` is the snapshot format, in which
+``since`` is 0.
 """
 
 from __future__ import annotations
@@ -74,7 +76,7 @@ class _Books(Protocol):
 
 
 class CalendarContext(NamedTuple):
-    """What calendars act on.  ``phase_of`` raises KeyError for an unknown instrument."""
+    """The parts of the exchange that calendars use.  ``phase_of`` raises KeyError for an unknown instrument."""
 
     level: int
     time: int
@@ -84,7 +86,7 @@ class CalendarContext(NamedTuple):
 
     @property
     def is_strict(self) -> bool:
-        """Whether only an uncrossing that is scheduled or commanded may trade."""
+        """Whether the rules of :data:`~.levels.SCHEDULED_UNCROSSINGS` are in force."""
         return self.level >= SCHEDULED_UNCROSSINGS
 
 
@@ -237,7 +239,7 @@ class Calendars:
         # Keep a phase that an operator has set until the calendar's own phase changes.
         if old is not None and (is_same or market.is_strict) and old.phase == new.phase:
             return ()
-        # An extension that catches up after a long outage or a clock repair counts as a scheduled opening.
+        # After a long outage or a clock repair, an extension brings the overdue phase, which begins as if on schedule.
         if action == CalendarAction.EXTEND and new.phase != Phase.CLOSED:
             return _settings(self.instruments(name), [new.phase], market)
         return _adopt(self.instruments(name), new.phase, market)
@@ -277,7 +279,7 @@ class Calendars:
     # --- snapshots -------------------------------------------------------------------------
 
     def pack(self) -> Iterator[bytes]:
-        """The calendars in snapshot format, copied at the time of the call, in chunks of less than 1 MiB."""
+        """The calendars in snapshot format, copied at the time of the call: their count, then one chunk for each."""
         chunks = [_NUMBER.pack(len(self.timetables))]
         for name, timetable in sorted(self.timetables.items()):
             numbers = self.instruments(name)

@@ -1,7 +1,7 @@
 """Maps text client order ids (ClOrdID) to the 64-bit numbers that the exchange works with.
 
-A decimal number below 2^63 maps to itself.  Any other text is hashed to a number from 2^63 on.  The exchange remembers
-such texts for a while, so that reports can show the original id.
+A positive decimal number below 2^63, without leading zeros, maps to itself.  Any other text is hashed to a number of at
+least 2^63.  The exchange remembers such texts for a while, so that reports can show the original id.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 MAX_TEXT_ID: Final = 36
 #: The lowest number of a hashed text id.
 FIRST_TEXT: Final = 2**63
-#: Once more text ids than this are stored, including those of open orders, the oldest of finished orders are evicted.
+#: How many text ids are stored before eviction begins.  The oldest ids are evicted first.  The ids of open orders count
+#: towards this number, but are never evicted.
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.
@@ -39,7 +40,7 @@ def number_of(text: str) -> int:
 
 
 def _is_number(text: bytes) -> bool:
-    """Whether a text is a decimal number below 2^63."""
+    """Whether a text is a positive decimal number below 2^63, without leading zeros."""
     # No leading zeros: "007" and "7" are different ids, so only one of them can map to 7.
     return text.isdigit() and not text.startswith(b"0") and int(text) < FIRST_TEXT
 

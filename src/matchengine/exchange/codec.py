@@ -4,10 +4,10 @@ docs/specifications/layout.md describes the bytes.  Prices are ticks and quantit
 its field, and bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is
 valid.
 
-Rules of this file.  Only this package uses the structs of ``layout.py`` for these records; compiled code has
-``kernel/records.pxd``, and NumPy has the types in ``book/replays.py``.  Code that scans many records without unpacking
-them reads single fields: a record's type, which is its first byte, and the fields whose offsets ``full_reports.py``
-defines.  The names that ``__all__`` leaves out are for such code.
+Rules of this file.  Only this package uses the structs of ``layout.py`` for these records.  Compiled code uses
+``kernel/records.pxd``, and NumPy code uses the dtypes in ``book/rows.py`` and ``book/replays.py``.  Code that scans
+many records may read single fields without unpacking the rest, such as a record's type, which is its first byte, or the
+fields whose offsets ``full_reports.py`` defines.  The names that ``__all__`` leaves out are internal to matchengine.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ _KINDS_WITH_COMMANDS: Final = (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_S
 _ATTRIBUTES: Final = struct.Struct(TERMS.format.replace("x", "B"))
 #: The largest amount that a rejection for insufficient funds can report; larger amounts are capped to it.
 MAX_SHORTFALL: Final = 2**96 - 1
-#: Amounts in commands have this many decimals, regardless of the asset's own decimals.
+#: The decimals of the amount in a TRANSFER or MOVE_MARGIN command, regardless of the asset's own decimals.
 AMOUNT_DECIMALS: Final = 18
 _WHOLE_AMOUNT: Final[int] = 10**AMOUNT_DECIMALS
 #: The bytes of ``trade_id``, ``last_px`` and ``last_qty``.
@@ -130,10 +130,10 @@ def _misfit(record: msgspec.Struct, codes: str) -> ValueError:
 class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """The optional attributes of a new order, which travel in a separate record.
 
-    ``oco_leg`` is the ``cl_ord_id`` of an open order; either order cancels the other.  ``flags`` contains
-    :class:`AttributeFlag` bits.  The record is full, so three fields have a second meaning, which a property reads:
-    ``stop_price`` is the distance of a stop with a ``trail``, ``min_quantity`` is the activation price of a stop with
-    the flag ACTIVATION, and ``expire_time`` is the delay of a CANCEL_ALL.
+    ``oco_leg`` is the ``cl_ord_id`` of the open order that becomes the other leg of an OCO pair.  ``flags`` contains
+    :class:`AttributeFlag` bits.  The record has no spare bytes, so three fields have a second meaning, each with its
+    own property: ``stop_price`` is the distance of a stop with a ``trail``, ``min_quantity`` is the activation price of
+    a stop with the flag ACTIVATION, and ``expire_time`` is the delay of a CANCEL_ALL.
     """
 
     trail: int = 0
@@ -195,8 +195,9 @@ class Conditions(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
     ``order_id``, ``orig_cl_ord_id`` or both.  ``other_leg_price`` is the limit price of the OCO leg that follows a new
     stop order.
 
-    From level 9 on, a NEW can limit what its account has open in the instrument, itself included; 0 is no limit.  An
-    order with ``max_oco_pairs`` begins a pair, and counts as two orders.
+    From level 9 on, a NEW can limit how many orders, stop orders and OCO pairs its account has open in the instrument,
+    the new order included; 0 is no limit.  An order with ``max_oco_pairs`` is taken as the first leg of a pair, and
+    counts as two orders.
     """
 
     flags: int = 0
@@ -316,7 +317,10 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
 
     @property
     def replaced_mark(self) -> int:
-        """A SET_MARK is ignored if a mark price other than this one is pinned; 0 makes it unconditional."""
+        """The pinned mark price that a SET_MARK expects to replace, or 0 for any.
+
+        From level 11 on, the command is ignored if a different mark price is pinned.
+        """
         return self.quantity
 
     @property
@@ -407,7 +411,7 @@ def batch_header(batch: bytes) -> BatchHeader:
 
 
 def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
-    """Return a batch of the concatenated ``records``.  A node accepts up to MAX_COMMANDS, including those of type T."""
+    """Return a batch of the concatenated ``records``.  A node accepts MAX_COMMANDS records, TERMS records included."""
     count, rest = divmod(len(records), COMMAND_BYTES)
     if rest:
         raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")
@@ -463,7 +467,8 @@ def unpack_definition(batch: bytes) -> Definition:
 class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One execution report; ``command`` is the position of its command in the batch.
 
-    A trade produces two reports with the same ``trade_id``: first the taker's, then the maker's.
+    A trade produces two reports with the same ``trade_id``: first the taker's, then the maker's.  In an auction, the
+    buyer's report comes first.
     """
 
     exec_type: int
@@ -492,9 +497,10 @@ class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
 
 
 def shortfall(report: ReportRecord) -> tuple[int, int] | None:
-    """Return (needed, available) in units of the asset for a rejection for funds or margin, and otherwise None.
+    """Return (needed, available) if the report rejects a command for lack of funds or margin, and otherwise None.
 
-    Such a report stores these amounts in place of ``trade_id``, ``last_px`` and ``last_qty``.
+    The amounts are in the asset's smallest unit.  Such a report stores them in place of ``trade_id``, ``last_px`` and
+    ``last_qty``.
     """
     is_rejection = report.exec_type in (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
     if not is_rejection or report.reason not in SHORTFALL_REASONS:
@@ -564,7 +570,7 @@ def unpack_report(reports: bytes, start: int = 0) -> ReportRecord:
 
 
 def pack_listed(number: int, reason: int) -> bytes:
-    """The record that answers a definition: the instrument's number, or 0 and the reason of the refusal."""
+    """The answer record for an instrument definition: the instrument's number, or 0 and the reason for the refusal."""
     return INSTRUMENT_ANSWER.pack(number, reason)
 
 
@@ -590,7 +596,7 @@ def command_types(records: bytes) -> bytes:
 
 
 def are_commands(records: bytes) -> Iterator[bool]:
-    """For each record, whether it is a command, and not the attributes or the conditions of one."""
+    """For each record, whether it is a command rather than a TERMS record."""
     return map(ne, command_types(records), repeat(CommandType.TERMS))
 
 

@@ -2,7 +2,8 @@
 
 A number has ASCII digits, optionally followed by a point and more digits, optionally preceded by ``-``.  Exponents,
 ``+`` and spaces are malformed.  Trailing zeros add no precision.  The first broken rule is reported, in this order:
-malformed, too precise, zero, negative, off the tick or lot, overflow.  No step uses floats; only averages are rounded.
+malformed, too precise, zero, negative, off the tick or lot, overflow.  No step uses floats, and only averages and
+budgets are rounded.
 """
 
 from __future__ import annotations

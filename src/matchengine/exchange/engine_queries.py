@@ -116,7 +116,7 @@ class EngineQueries:
         return found
 
     def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
-        """The quantity and the number of orders at a price."""
+        """The displayed quantity and the number of orders at a price."""
         self._known(instrument)
         return self._books.price_level(instrument, Side(side), price) if 0 < price <= MAX_INT64 else (0, 0)
 
@@ -140,7 +140,7 @@ class EngineQueries:
         return total - sum(shown)
 
     def queue(self, instrument: int, side: int, most: int = MAX_INT64) -> tuple[bytes, ...]:
-        """Up to ``most`` orders of a side, in price-time priority.
+        """Up to ``most`` displayed orders of a side, in price-time priority.
 
         The result is chunks of :data:`~.layout.BOOK_UPDATE` records that would add these orders to an empty book.
         """
@@ -155,7 +155,8 @@ class EngineQueries:
     def quote(self, instrument: int, side: int, quantity: int) -> Quote:
         """The cost of buying (side 1), or the proceeds of selling (side 2), ``quantity`` lots against the book now.
 
-        The time taken grows with the number of price levels reached; other threads can run between pages.
+        Only displayed quantities count.  The time taken grows with the number of price levels reached.  The levels are
+        read in pages, between which other threads can run.
         """
         quote = self._quote(instrument, side, quantity, MAX_INT64)
         assert quote is not None
@@ -222,7 +223,7 @@ class EngineQueries:
         return self.order_by_id(self._orders.order_id(account, cl_ord_id))
 
     def order_by_id(self, order_id: int) -> OpenOrder | None:
-        """The open order with the exchange's id, or None."""
+        """The open order with this exchange-assigned order id, or None."""
         return self._orders.order(order_id, self._time) if 0 < order_id <= MAX_INT64 else None
 
     def order_count(self, account: int) -> int:
@@ -267,7 +268,7 @@ class EngineQueries:
         return self._books.limit(account, limit) if 0 <= account < _ACCOUNTS else 0
 
     def position(self, account: int, instrument: int) -> Position | None:
-        """The account's position and limits in an instrument, or None.  Fills count only while POSITIONS is set."""
+        """The account's position and limits in an instrument, or None.  Fills count only under the rule POSITIONS."""
         is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
         return self._books.position(account, instrument) if is_known else None
 

@@ -25,7 +25,7 @@ def is_fee_rate(assets: InstrumentAssets | None, rate: int) -> bool:
 
 
 def charged_rate(assets: InstrumentAssets | None, own: int | None, standard: int) -> int:
-    """The rate for an account whose own rate is ``own``, if the instrument's rate is ``standard``."""
+    """An account's ``own`` rate, clamped to what the instrument allows, or else the instrument's ``standard`` rate."""
     return standard if own is None else _bounded(assets, own)
 
 

@@ -1,7 +1,7 @@
 """Frozen accounts, from which no withdrawal or transfer takes money.
 
 Rules of this file.  A withdrawal that was reserved before the freeze can still be posted, because that only records a
-payment that the bank has made.  A freeze does not stop trading; a block does that.
+payment that the bank has made.  A freeze does not stop trading; the account limit BLOCKED does that.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final
 from matchengine.exchange.money_codec import MoneyOutcome
 from matchengine.exchange.types import Reason
 
-#: This many accounts fit into one chunk of a snapshot, and into one response.
+#: The maximum number of frozen accounts.  This many fit into one chunk of a snapshot, and into one response.
 MAX_FREEZES: Final = 65_536
 
 _COUNT: Final = Struct("<I")

@@ -1,7 +1,8 @@
 """Full reports: self-contained execution reports, which carry an order's whole state so that no history is needed.
 
 docs/specifications/layout.md describes the bytes.  A record begins with an ordinary report and :data:`HEAD`.  Optional
-parts follow in the order of their bits in ``parts``.  The books write the full reports about orders.
+parts follow in the order of their bits in ``parts``, except that the fee rounding and the futures part come last.  The
+books write the full reports about orders.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ SIZE_AT: Final = 128
 #: The search keys: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
 SEARCH_FIELDS: Final = struct.Struct("<B7xIIqQ8xq40xqqq")
 MIN_FULL_BYTES: Final = REPORT.size + HEAD.size
-#: The largest record that the books write: all of their parts, and two text ids of maximum length.
+#: The size of the largest record that the books write: a fill with a notional, a position, attributes, a balance, a
+#: settlement, and two text ids of maximum length.
 MAX_FULL_BYTES: Final = 448
 
 #: The bits of ``parts``.
@@ -39,7 +41,8 @@ HAS_FEE_ROUNDING: Final = 16
 HAS_BALANCE: Final = 32
 HAS_SETTLEMENT: Final = 64
 HAS_MOVEMENT: Final = 128
-#: The sizes of a notional or fee, and of a position.  A position is wider because each smaller lot size scales it up.
+#: The sizes of a notional or fee, and of a position.  A position needs more bytes, because every change to a smaller
+#: lot size multiplies its number of lots.
 AMOUNT_BYTES: Final = 16
 POSITION_BYTES: Final = 24
 #: asset, free, locked
@@ -48,15 +51,15 @@ BALANCE: Final = struct.Struct("<I4x16s16s")
 SETTLEMENT: Final = struct.Struct("<16s16s16sII16s16s")
 #: amount, kind, length of the source's name, other account, number, the source's name
 MOVEMENT: Final = struct.Struct("<16sBB2xIQ16s")
-#: This part is written after the money parts despite its lower bit, so that readers older than level 8 still find
-#: those.
+#: The millionths by which the fee was rounded up.  Despite its lower bit, this part follows the balance, settlement and
+#: movement, so that readers from before level 8 still find those three at the offsets that they expect.
 FEE_ROUNDING: Final = struct.Struct("<I4x")
 #: The fields of :class:`FuturesPart`.  This part is always last, and its record has none of the parts about balances.
 FUTURES: Final = struct.Struct("<HBxHHQq" + 10 * "16s")
 #: The number of leading fields in FUTURES that are plain integers rather than 16-byte amounts.
 _FUTURES_NUMBERS: Final = 6
 
-#: The bits of ``flags`` besides POST_ONLY: the order is an untriggered stop, and the order's SelfTrade value.
+#: The bits of ``flags`` besides POST_ONLY.  WAITS marks an untriggered stop; SELF_TRADE_BITS hold the SelfTrade value.
 WAITS: Final = 1
 SELF_TRADE_BITS: Final = 7 * OrderFlag.SELF_TRADE
 #: The flags of a command that full reports repeat.
@@ -81,7 +84,7 @@ _MONEY_BYTES: Final = [
 
 
 class ReportType(StrEnum):
-    """The ``exec_type`` of a report in the protocol, which has the letters of :class:`~.types.ExecType`."""
+    """The ``exec_type`` of a report in the protocol: the codes of :class:`~.types.ExecType`, as strings."""
 
     NEW = chr(ExecType.NEW)
     CANCELED = chr(ExecType.CANCELED)
@@ -99,7 +102,7 @@ class ReportType(StrEnum):
 
 
 class ReportStatus(StrEnum):
-    """The ``ord_status`` of a report in the protocol, which has the letters of :class:`~.types.OrdStatus`."""
+    """The ``ord_status`` of a report in the protocol: the codes of :class:`~.types.OrdStatus`, as strings."""
 
     NEW = chr(OrdStatus.NEW)
     PARTIALLY_FILLED = chr(OrdStatus.PARTIALLY_FILLED)
@@ -176,9 +179,9 @@ class MovementPart(msgspec.Struct, frozen=True, gc=False):
 class FuturesPart(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """The amounts that a futures report moves, and the account's state afterwards; ``flags`` has FuturesFlag bits.
 
-    ``amount`` is the realised profit of a fill, or the amount of an event.  ``position`` is in lots, and ``mark`` as in
-    :func:`~.decimals.mark_decimals`.  The other sums are in the smallest unit of ``asset``.  A report without an
-    instrument has only the wallets.
+    ``amount`` is the realised profit of a fill, or the amount of an event.  ``position`` is in lots, and ``mark``
+    has :func:`~.decimals.mark_decimals` decimals.  The other sums are in the smallest unit of ``asset``.  In a report
+    without an instrument, the only sums are ``amount``, ``wallet`` and ``cross_wallet``.
     """
 
     flags: int = 0
@@ -237,12 +240,12 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
 
     A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` is 0 if it is
     unknown.  ``cum_notional`` and ``fee`` are in ticks times lots.  ``cum_notional`` is None if the order has no fill,
-    or if an earlier fill is unknown.  ``fee`` and ``position`` are None unless this is a fill booked to a position.
-    ``fee`` has been rounded up by ``fee_rounding`` millionths.  ``text_id`` and ``orig_text_id`` are empty for numeric
-    client ids.
+    or if an earlier fill is unknown.  ``fee`` and ``position`` are None unless this is a fill booked to a position, or
+    the bust of such a fill.  ``fee`` has been rounded up by ``fee_rounding`` millionths.  ``text_id`` and
+    ``orig_text_id`` are empty for numeric client ids.
 
-    In an instrument with assets, reports of orders have a ``balance``, and fills a ``settlement`` with the fee.
-    In a contract, they have ``futures`` instead.
+    In an instrument with assets, the reports of an order have a ``balance``, except for rejections and status reports.
+    A fill also has a ``settlement``, with the fee.  In a futures contract, reports have ``futures`` instead.
     """
 
     sequence: int = 0

@@ -7,8 +7,8 @@ Rules of this file.  Only the request with a source's next number is executed.  
 request that failed once cannot succeed on a retry.  Outcomes are remembered only for the most recent requests.  A
 withdrawal never times out, because the bank may already have paid.
 
-A group is checked as a whole before any money moves.  It consumes all of its numbers, or none if any is out of
-sequence.
+An all-or-nothing group of requests is checked as a whole before any money moves.  It consumes all of its numbers, or
+none if any is out of sequence.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from matchengine.exchange.money_codec import (
 )
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind, Reason
 
-#: A source is never forgotten.  ``AUTO_SOURCE`` can be added beyond this limit.
+#: The maximum number of funding sources, which are never removed.  ``AUTO_SOURCE`` can be added beyond this limit.
 MAX_SOURCES: Final = 8192
 #: The limit below the level ``MORE_SOURCES``, where ``AUTO_SOURCE`` is not exempt.
 MAX_EARLIER_SOURCES: Final = 4096

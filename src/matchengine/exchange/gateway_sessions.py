@@ -1,10 +1,11 @@
 """Replicated state of the sessions between gateways and their clients, so that another gateway can take one over.
 
 Rules of this file.  A gateway claims a session, which gives the session a new epoch.  The epoch is a fencing token:
-only changes that carry it are accepted, so two gateways never act for one client.  Epochs are never reused, so a stale
-gateway cannot continue a session that was removed and claimed again.  A change inside a batch of orders lists the
-orders that belong to it.  They are executed if and only if the change is accepted, so the stored sequence numbers
-always show exactly which messages were executed.  The exchange does not interpret these numbers.
+a change can store sequence numbers only if it carries the current epoch, so two gateways never act for one client.
+Epochs are never reused, so a stale gateway cannot continue a session that was removed and claimed again.  A change
+inside a batch of orders lists the orders that belong to it.  They are executed if and only if the change is accepted,
+so the stored sequence numbers always show exactly which messages were executed.  The exchange does not interpret these
+numbers.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ MAX_NAME_BYTES: Final = 64
 
 #: epoch, then the numbers of :class:`GatewaySession`.
 _SESSION: Final = Struct("<5Q")
-#: The long form, with ``began`` and ``cluster``.  If both are 0, the short form is used, so that such a session has the
-#: same bytes at all levels.
+#: The long form of a session, with ``began`` and ``cluster``.  If both are 0, the short form above is used, so that
+#: such a session has the same bytes at all levels.
 _DATED_SESSION: Final = Struct("<7Q")
 #: Added to the action of a change whose session is in the long form.
 _DATED: Final = 0x80

@@ -2,8 +2,8 @@
 
 Rules of this file.  The grants are replicated, so every node refuses the same commands, starting at the log entry of a
 revocation.  A trader is identified by its session's client name; with certificates, that name begins with the identity
-that opened the session (``docs/guides/security.md``).  Clients that are not traders may act for every account.  A
-command that a gateway sends for a trader needs the grants of both, so naming a trader never widens access.
+that opened the session (``docs/guides/security.md``).  Clients that are not traders may act for every account.  If a
+gateway sends a command for a trader, both must have access to the account, so naming a trader never widens access.
 """
 
 from __future__ import annotations
@@ -91,8 +91,8 @@ def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
     """
     parts = [pack_batch_header(KIND_TRADERS, len(shares))]
     for trader, count in shares:
-        # An overlong name is cut to one byte too many, so that it matches no grant.  Raising an error instead would
-        # also fail the other traders' commands.
+        # An overlong name is truncated to one byte over the limit, so that it matches no grant.  Raising an error
+        # instead would also fail the other traders' commands.
         name = trader.encode()[: MAX_TRADER_BYTES + 1]
         parts += _SHARE.pack(count, len(name)), name
     return b"".join((*parts, orders))
@@ -141,7 +141,7 @@ class Grants:
         self._ranges: dict[str, list[AccountRange]] = {}
         #: The number of ranges over all traders.
         self._size = 0
-        #: Replaced on every change, so that holders of a trader's open stream know when to check its grants again.
+        #: A token that is replaced whenever the grants change, so that open streams know to re-check their access.
         self.edition = object()
         #: Cache of the (trader, account) pairs confirmed since the last change; "" means no trader.
         self._confirmed: set[tuple[str, int]] = set()
@@ -155,7 +155,7 @@ class Grants:
         return not client.startswith(TRADER) or self.covers(_trader(client), account, account)
 
     def allow_all(self, client: str, accounts: set[int]) -> bool:
-        """Whether the client may act for all of these accounts, of which there is at least one."""
+        """Whether the client may act for all of these accounts.  The set must not be empty."""
         if not client.startswith(TRADER) or self.covers(_trader(client), min(accounts), max(accounts)):
             return True
         return all(self.allow(client, account) for account in accounts)

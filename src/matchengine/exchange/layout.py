@@ -5,7 +5,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
     batch   = u8 version | u8 kind | u16 reserved (0) | u32 count | body
     kind 1  : body = count command records (orders)
     kind 2  : body = one instrument definition (count = 1)
-    kind 3  : body = count SET_RULE and SET_LIMIT records, from level 2 on; the answer is of kind 1
+    kind 3  : body = count command records of an operator: SET_RULE and SET_LIMIT from level 2 on, CANCEL_ALL from
+              level 3 on, and the operator's futures commands while a contract is listed; the answer is of kind 1
     kind 4  : body = count command records (orders), then the client order ids that are texts, as
               :mod:`matchengine.exchange.client_ids` defines; from level 2 on; the answer is of kind 1
     kind 5  : body = u8 1 to grant accounts to a trader, 0 to revoke them | u8 length | the trader's name
@@ -13,8 +14,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
     kind 6  : body = count changes of gateways' sessions, from level 4 on; the answer is of kind 6
     kind 7  : body = count command records (orders) | u32 changes | (u16 first record | u16 records | change)*
               | texts as in kind 4; from level 4 on; the answer is of kind 1
-    kind 8  : body = count times (u16 records | u8 length | name), the traders for whom a gateway sends the next command
-              records | a whole batch of kind 1, 4 or 7; from level 7 on; the answer is of kind 1
+    kind 8  : body = count times (u16 records | u8 length | a trader's name) | a whole batch of kind 1, 4 or 7, whose
+              records a gateway sends for these traders, in this order; from level 7 on; the answer is of kind 1
     kinds 9 to 12: an asset, the assets of an instrument, count requests of funding, and a bust, as
               :mod:`matchengine.exchange.money_codec` defines; from level 7 on; the answer is of the same kind
     kind 13 : a change of a calendar, as in :mod:`matchengine.exchange.calendars`; from level 7 on; the answer is
@@ -80,14 +81,16 @@ ANSWER_HEADER: Final = Struct("<BBHIq")
 #:
 #: ``cl_ord_id`` is the id of a NEW order.  CANCEL, REDUCE and REPLACE have the id of their target in
 #: ``orig_cl_ord_id``; a REPLACE with a non-zero ``cl_ord_id`` gives the order that id.  The ``quantity`` of a REDUCE is
-#: what to take off.  ``invalid`` is 0, or the :class:`~matchengine.exchange.types.Reason` for which a gateway could not
-#: convert a decimal string.  The engine rejects the command with it, so that this answer is part of the replicated
-#: history as well.  A SET_RULE has the :class:`~matchengine.exchange.types.Rule` as its side and its value as price.
+#: what to take off.  ``invalid`` is 0, or the :class:`~matchengine.exchange.types.Reason` for a fault that was found
+#: before matching, such as a malformed price or an account that is not granted.  The engine rejects the command with
+#: that reason, so that the rejection is part of the replicated history as well.  A SET_RULE has the
+#: :class:`~matchengine.exchange.types.Rule` as its side, and the rule's value as its price.
 COMMAND: Final = Struct("<BBBBIIIQQqq")
 #: exec_type, ord_status, side, reason, command, instrument, account,
 #: order_id, cl_ord_id, orig_cl_ord_id, trade_id, price, last_px, last_qty, leaves_qty, cum_qty
 #:
-#: A trade makes two reports with the same ``trade_id``: first the taker's, then the maker's.
+#: A trade makes two reports with the same ``trade_id``: first the taker's, then the maker's.  In an auction, the
+#: buyer's report comes first.
 REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 
 #: type (TERMS), trail, peg, (flags), peg offset,
@@ -99,7 +102,8 @@ REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 #: trailing distance that replaces the stop price (:class:`~matchengine.exchange.types.Trail`).  ``peg`` is 0, or the
 #: order's reference price (:class:`~matchengine.exchange.types.Peg`); the peg offset is in ticks.
 TERMS: Final = Struct("<BBBxiqqqqQ")
-#: The byte that :data:`TERMS` skips has :class:`~matchengine.exchange.types.AttributeFlag` from level 7 on.
+#: The offset of the byte that :data:`TERMS` skips.  From level 7 on, it holds the
+#: :class:`~matchengine.exchange.types.AttributeFlag` bits.
 TERMS_FLAGS_AT: Final = 3
 
 #: type (TERMS), CONDITIONS_MARK, flags (:class:`~matchengine.exchange.types.ConditionFlag`),
@@ -107,7 +111,7 @@ TERMS_FLAGS_AT: Final = 3
 #: and from level 9 on the maximums of open orders, of stop orders and of OCO pairs
 #:
 #: From level 8 on, this record can precede a command, after its attributes, and carries preconditions for executing it.
-#: Lower levels read it as attributes with an unknown ``trail``, and reject the command.
+#: Levels 2 to 7 read it as attributes with an unknown ``trail``, and reject the command.
 CONDITION_RECORD: Final = Struct("<BBxxIQQqIII4x")
 CONDITIONS_MARK: Final = ord("C")
 
@@ -122,7 +126,8 @@ FUTURES_MARK: Final = ord("F")
 #:
 #: One change of a book.  For ADDED and DELETED, ``quantity`` is the order's displayed quantity; an added order joins
 #: the back of its price's queue.  For REDUCED and TRADED, it is the quantity removed, and the order leaves the book
-#: when none is left.  ``side`` is the side of the resting order.
+#: when none is left.  ``side`` is the side of the resting order.  CROSSED and UNSEEN report trades that name no order,
+#: and do not change the displayed book.
 BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 
 #: trade_id, price, quantity, index, exchange time (ns), the taker's side (0 in an auction)
@@ -134,8 +139,8 @@ TRADE: Final = Struct("<QqqQqB7x")
 MAX_BATCH_BYTES: Final = 60 * 1024 - 64
 MAX_COMMANDS: Final = (MAX_BATCH_BYTES - BATCH_HEADER.size) // COMMAND.size
 
-#: price decimals, quantity decimals, symbol length, reserved, tick size, lot size: the sizes in units of
-#: 10^-decimals; the symbol (ASCII) follows.
+#: price decimals, quantity decimals, symbol length, listing action (reserved below level 3), tick size, lot size.  The
+#: sizes are in units of 10^-decimals.  The symbol (ASCII) follows.
 INSTRUMENT: Final = Struct("<BBBBqq")
 MAX_SYMBOL_BYTES: Final = 32
 MAX_DECIMALS: Final = 18

@@ -13,7 +13,7 @@ NEWEST_LEVEL: Final = 13
 #: The lowest level that the kernel executes.  The reference book executes all.
 KERNEL_LEVEL: Final = 6
 
-#: Stops, icebergs, FOK, GTD, DAY, post-only, minimum quantity and self-trade prevention: the record of attributes.
+#: The attributes record, stops, icebergs, FOK, GTD, DAY, post-only, minimum quantity and self-trade prevention.
 ORDER_ATTRIBUTES: Final = 1
 MASS_CANCEL: Final = 1
 #: Reports are numbered by instrument and by account, and the last price is kept.
@@ -25,7 +25,7 @@ RULES_AND_LIMITS: Final = 2
 LINKED_ORDERS: Final = 2
 #: An iceberg has at most ``MAX_PARTS`` slices.
 BOUNDED_ICEBERGS: Final = 2
-#: No command adds an account beyond ``MAX_ACCOUNTS``; accounts that a mass cancel added beyond it cannot trade.
+#: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could; such accounts cannot trade.
 BOUNDED_ACCOUNTS: Final = 2
 CANCEL_TIMERS: Final = 2
 TEXT_IDS: Final = 2
@@ -50,15 +50,17 @@ UNLIMITED_REVOCATIONS: Final = 3
 GATEWAY_SESSIONS: Final = 4
 #: An order that hits a band is cancelled if it could not join the volatility auction, or if CANCEL_BEYOND_BAND is set.
 CANCELLING_BANDS: Final = 4
-#: FOK and minimum quantity do not count the reserve of an iceberg that would queue behind an order of the same owner.
+#: The check for FOK or a minimum quantity ignores an iceberg's reserve if self-trade prevention would stop the incoming
+#: order before it reached that reserve.
 SURE_FILLS: Final = 4
-#: Post-only orders ignore hidden orders, floating pegs cannot be post-only, and only an allowed price is repriced.
+#: The post-only check ignores hidden orders, and floating pegs cannot be post-only.  A post-only order with an invalid
+#: price is rejected instead of being repriced.
 STRICT_POST_ONLY: Final = 4
-#: An order that is cancelled for its minimum quantity ends its other OCO leg.
+#: If an OCO leg is cancelled because its minimum quantity cannot be filled, the other leg is cancelled too.
 UNFILLED_LEGS: Final = 4
 #: A stop whose price is reached during a call phase triggers later, even if the price has moved back.
 STOPS_KEPT_IN_AUCTIONS: Final = 4
-#: At-the-opening and at-the-close orders end with their own auction; at-the-close orders also end at midnight.
+#: At-the-opening and at-the-close orders end with their own auction; at-the-close orders also end with the day.
 SEPARATE_AUCTIONS: Final = 4
 #: An amendment of an untriggered stop is rejected if it has flags that would have no effect.
 STRICT_STOP_AMENDMENTS: Final = 4
@@ -73,10 +75,12 @@ AMENDED_PREVENTION: Final = 5
 MARKED_OPENING_ORDERS: Final = 5
 
 STATIC_BANDS: Final = 6
-#: The maximum notional also applies to orders without a price, and values a sell at the best bid if that is higher.
+#: The maximum notional also applies to orders without a price.  A sell is valued at the best bid if that is above its
+#: limit price.
 MARKET_NOTIONAL: Final = 6
 
-#: A REPLACE may reduce an order wherever a REDUCE may, and may set the self-trade prevention of an untriggered stop.
+#: A REPLACE that only lowers the quantity is checked like a REDUCE.  A REPLACE can set the self-trade prevention of an
+#: untriggered stop.
 LENIENT_CHANGES: Final = 7
 #: An at-the-close order is reported as triggered when it joins the book.
 REPORTED_ADMISSIONS: Final = 7
@@ -84,17 +88,17 @@ REPORTED_ADMISSIONS: Final = 7
 RECORDED_ORDERS: Final = 7
 #: Grants also apply to the traders behind a gateway, and filter the reports in answers.
 EVERY_ROUTE_LEVEL: Final = 7
-#: A session of a gateway can have ``began`` and ``cluster``.
+#: A gateway session can store when its sequence numbers started (``began``), and in which ``cluster``.
 SCHEDULED_SESSIONS: Final = 7
 #: Assets, balances, holds and settlement; deposits, transfers, withdrawals and busts.
 BALANCES: Final = 7
 #: DAY orders and statistics end with the trading day, which a calendar can set; exchange time can be repaired.
 TRADING_DAYS: Final = 7
-#: The distance of a trailing stop in percent is rounded up.
+#: A trailing distance that is given in percent is rounded up to whole ticks.
 ROUNDED_UP_TRAILS: Final = 7
 #: Trailing stops also follow the first trade of an order that trades at several prices.
 TRAILS_IN_SWEEPS: Final = 7
-#: An order that rests beyond a cancelling band is cancelled when an aggressor reaches it.
+#: With CANCEL_BEYOND_BAND, a bid above the band or an ask below it is cancelled when an aggressor reaches it.
 CANCELLED_OUTLIERS: Final = 7
 #: Reducing an OCO leg also reduces the other leg, and a leg's quantity cannot be raised.
 MATCHED_LEGS: Final = 7
@@ -111,13 +115,15 @@ MARKET_AUCTIONS: Final = 7
 FAIR_BUSTS: Final = 8
 FREEZES: Final = 8
 
-#: Only a scheduled or commanded uncrossing trades; an overdue close, a calendar edit or the end of a pre-open does not.
+#: The book is uncrossed only on schedule or by an operator's command.  A close that is long overdue, a close during the
+#: pre-open and a calendar edit cause no trades.
 SCHEDULED_UNCROSSINGS: Final = 8
-#: There are twice as many sources of funding, and ``auto`` is accepted beyond their limit.
+#: The maximum number of funding sources is doubled, and the source ``auto`` is accepted even beyond it.
 MORE_SOURCES: Final = 8
 #: Calendars have phases by date and by weekday.  Every leader has to understand them, to compute the next instants.
 SPECIAL_DAYS: Final = 8
-#: An order's fee is rounded as a running total, and so is its hold; the fees of instruments without assets are exact.
+#: An order's fee is rounded as a running total instead of per fill, and its hold as a whole instead of per lot.  In
+#: instruments without assets, fees are summed without rounding.
 RUNNING_FEES: Final = 8
 #: In auctions and at a band, a market buy counts only for the quantity that its account can afford, and it is never
 #: stopped for lack of funds while it can pay.
@@ -131,7 +137,7 @@ LEGS_COUNT_ONCE: Final = 8
 
 #: The conditions of a new order can limit the account's open orders, stop orders and OCO pairs in its instrument.
 OPEN_ORDER_LIMITS: Final = 9
-#: A trailing stop can wait for a loss before it trails, and any trade of a sweep can activate a trailing stop.
+#: A trailing stop's activation price can trigger like a stop-loss price.  Any trade of a sweep can activate the stop.
 LOSS_ACTIVATIONS: Final = 9
 #: Both legs of an OCO pair can be stop orders.
 TWO_STOP_LEGS: Final = 9
@@ -139,10 +145,10 @@ TWO_STOP_LEGS: Final = 9
 #: Perpetual contracts, and their clearing house.
 FUTURES: Final = 10
 
-#: In a contract: no limit blocks an order that closes a position, the position limit counts the open position, no trade
-#: causes a loss that the wallet cannot pay, and each funding payment is made once.  An order that ends with its
-#: position requires an open position, and an account has a cancel timer per contract.  A SET_MARK can name the pinned
-#: mark that it replaces.
+#: In a contract: limits on size and open orders do not stop an order that closes a position at once, the position limit
+#: counts the open position, no trade causes a loss that the wallet cannot pay, and each funding payment is made once.
+#: An order with ENDS_WITH_POSITION requires an open position, and an account has a cancel timer per contract.  A
+#: SET_MARK can name the pinned mark that it replaces.
 FAIR_CONTRACTS: Final = 11
 
 #: Deposits, transfers and withdrawals can form a group, of which all or none are executed.
