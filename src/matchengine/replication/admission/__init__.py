@@ -1,1 +1,1 @@
-"""Admission control: per-client quotas for calls, sessions, memory and connections, and their enforcement."""
+"""Admission control: enforces the limits, per client and per node, on calls, sessions, memory and connections."""

@@ -13,7 +13,7 @@ from typing import Final
 
 #: The number of event loop iterations within which gRPC begins a queued call.
 _TURNS: Final = 8
-#: The longest wait for the request of a call that has begun.
+#: How long a group commit waits for the request of a call that has begun.
 _REQUEST_S: Final = 0.004
 
 
@@ -57,5 +57,5 @@ class Backlog:
 
     def _give_up(self, done: Callable[[bool], None]) -> None:
         del self._waiting[done]
-        self._arriving.clear()  # otherwise one slow caller would delay every round
+        self._arriving.clear()  # otherwise one slow caller would delay every group commit
         done(False)

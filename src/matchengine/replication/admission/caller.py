@@ -12,7 +12,7 @@ from matchengine.replication.auth.identity import session_name
 CALLER: Final[ContextVar[str]] = ContextVar("caller", default="")
 
 #: The key for the call's quotas: the identity in the certificate, or the connection if there is no certificate.  It is
-#: ``""`` for the node's own work and for calls from other nodes.
+#: ``""`` where no quota applies, as for the node's own work.  A forwarded command has the key of its original client.
 CLIENT: Final[ContextVar[str]] = ContextVar("client", default="")
 
 #: The memory account for the caller's requests, shared by all of its calls.  None for calls without limits.

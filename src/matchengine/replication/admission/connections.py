@@ -3,8 +3,8 @@
 gRPC accepts every connection, buffers several MiB for each call, and offers Python no limit for either.  So the node
 polls the operating system, and closes connections itself.  It can find them only on Linux.
 
-Rules of this file.  No connection is closed while both limits hold.  A connection that has presented a node's
-certificate is never closed.
+Rules of this file.  No connection is closed while both limits hold.  A connection is never closed once it has carried a
+call with a node's certificate.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ class OpenCalls:
     """The open calls and the caller on each connection, keyed by gRPC's peer name."""
 
     def __init__(self) -> None:
-        #: The number of open client calls, counted from their first frame; ``callers`` has the certificate's identity,
-        #: or ``""``.
+        #: The number of open client calls on each connection.  A call counts even before its request has arrived.
         self.counts: Counter[str] = Counter()
+        #: The identity in the certificate of each connection in ``counts``, or ``""``.
         self.callers: dict[str, str] = {}
-        #: The connections that have presented a node's certificate.  They stay in the set until they have closed.
+        #: The connections that have carried a call with a node's certificate.  Only closed ones are ever removed.
         self.of_nodes: set[str] = set()
 
     def begin(self, connection: str, caller: str) -> None:
-        """Count the current task's call until the task ends, which is when the client has received the response."""
+        """Count the current task's call until the task ends, which includes the time for sending the response."""
         self.counts[connection] += 1
         self.callers[connection] = caller
         task = asyncio.current_task()
@@ -82,7 +82,7 @@ class PortLimits:
     async def check_count(self, sockets: AcceptedSockets) -> None:
         """Close excess connections, least traffic first, so that a flood of idle ones does not evict active clients."""
         limit = max_connections(self._connections)
-        # Copy the set first: a node that connects during the scan may be missed by it, and must not be forgotten.
+        # Copy the set first: the scan may miss a node that connects meanwhile, and that node must stay in the set.
         of_nodes, found = set(self.calls.of_nodes), system.open_descriptors()
         if max(len(found), len(of_nodes)) <= limit:
             return

@@ -34,7 +34,7 @@ class ExpiringCalls:
         self._open: dict[asyncio.Timeout, CertificateExpiry] = {}
 
     async def serve(self, caller: Identity, context: _Context, work: Callable[[], Awaitable[Any]]) -> Any:
-        """The result of ``work()``, unless a certificate expires first."""
+        """Return the result of ``work()``; aborts the call if the caller's or the node's certificate expires first."""
         expiry = CertificateExpiry(caller, self._end_of(context))
         if expiry.has_passed:
             await context.abort(grpc.StatusCode.UNAUTHENTICATED, str(expiry), failure_metadata(FailureReason.REFUSED))

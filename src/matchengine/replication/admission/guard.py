@@ -32,7 +32,8 @@ from matchengine.util.link_timeout import transfer_s
 
 FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
 
-#: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
+#: The metadata key under which HashiCorp Raft's process passes the caller's identity.  ``proxy.go`` overwrites any
+#: value that a client sends under this key.
 _CALLER_KEY: Final = "matchengine-caller"
 
 #: The timeout for the request of a single-request call to arrive.  Until it arrives, no per-client quota applies.
@@ -81,10 +82,11 @@ class Guard:
     """Admits a call to one server's services if the caller's role suffices and its ``limits`` allow it.
 
     ``identify`` determines the caller; without it, there are no certificates and no roles.  Client calls are counted in
-    ``calls``.  Other nodes are exempt from the limits.  ``observe(serve, method, is_single)`` wraps client methods
-    outside the check, so it also sees refused calls, whereas ``interceptors`` run inside the check.  ``expiring`` ends
-    calls whose certificates expire.  ``backlog`` tracks the calls with a single request, and ``own_calls`` the admitted
-    calls to the program's own services.
+    ``calls``.  Callers with a node's certificate are exempt from the limits; without certificates, the methods meant
+    only for nodes are exempt.  ``observe(serve, method, is_single)`` wraps client methods outside the check, so it also
+    sees refused calls, whereas ``interceptors`` run inside the check.  ``expiring`` ends calls whose certificates
+    expire.  ``backlog`` tracks the calls with a single request, and ``own_calls`` the admitted calls to the program's
+    own services.
     """
 
     def __init__(
@@ -214,7 +216,7 @@ class Guard:
         CALLER.set(str(found))
 
     async def _count(self, call: _Call) -> None:
-        """Count the call against the limits of its client; ends it if a limit is reached."""
+        """Count the call against the limits of its client; aborts the call if a limit is reached."""
         client = call.client
         if not client:
             return
@@ -245,7 +247,8 @@ class _Call:
         self.is_in_session = self.is_carried and cast("CarriedCall", context).is_in_session
         self.request = cast("CarriedCall", context).request if self.is_carried else request
         self.is_node = identity is not None and identity.role is AccessRole.NODE
-        #: The keys for the per-connection and per-client limits; ``""`` where no limit applies.
+        #: The call is counted in ``OpenCalls`` under ``connection``, and in the quotas under ``client``.  With an empty
+        #: key, it is not counted there.
         self.connection = "" if self.is_node else _connection(context)
         self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.

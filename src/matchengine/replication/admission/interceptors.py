@@ -41,8 +41,8 @@ class Interceptors(NamedTuple):
     def _chain_for(self, handler: Any, method: str) -> Sequence[grpc.aio.ServerInterceptor]:
         if not is_built_in(method):
             return (*self.tracing, *self.own)
-        # Nodes call each other's built-in services, so a program's check of tokens there would stop the cluster.
-        # The built-in streams last as long as their connections, so their spans would say nothing.
+        # Nodes call each other's built-in services, so a program's interceptor that demands a token would stop the
+        # cluster.  The built-in streams last as long as their connections, so tracing spans for them would be useless.
         is_stream = handler.request_streaming or handler.response_streaming
         return () if is_stream else self.tracing
 

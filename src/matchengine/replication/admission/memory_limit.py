@@ -2,8 +2,8 @@
 
 No quota covers gRPC's own buffers: incomplete or unread requests, and responses that the client does not read.  These
 buffers grow with the number of calls, so the client with the most calls is disconnected first, and then all clients if
-that is not enough.  Any remaining memory belongs to the process itself, such as the state, so the threshold is raised
-above it.
+that is not enough.  If the process is still too large, it needs the memory for itself, for example for the state.  The
+threshold for disconnecting clients is then raised above the current usage.
 """
 
 from __future__ import annotations
@@ -21,12 +21,13 @@ from matchengine.util import system
 
 logger = logging.getLogger(__name__)
 
-#: The number of polls per stage of shedding: a connection's memory is freed only after all its calls have ended.
+#: How many polls each stage of shedding (the heaviest client, then all clients) may take.  One poll is not enough,
+#: because a connection's memory is freed only after all its calls have ended.
 _POLLS: Final = 10
 
 
 class OpenConnection(NamedTuple):
-    """A connection with its number of open ``calls``; ``client`` is the certificate's identity, or else the host."""
+    """A connection with its number of open ``calls``; ``client`` is the caller's identity if known, else its host."""
 
     client: str
     calls: int

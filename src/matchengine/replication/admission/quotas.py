@@ -37,9 +37,10 @@ _BURST_S: Final = 1.0
 #: The long-run fraction of time for which one client may pause the state machine, and its burst in seconds of pause.
 PAUSE_SHARE: Final = 0.1
 PAUSE_BURST_S: Final = 0.05
-#: A copy of the state, or the syncs of a snapshot, delay every command, so they get this smaller fraction of time.  The
-#: extra delay for the client is capped, because a large copy is rare anyway.
+#: The smaller fraction of time that one client may spend on copies of the state or on snapshots.  Both delay every
+#: command: a copy by its pause, and a snapshot by its fsyncs.
 COPY_SHARE: Final = 0.01
+#: The cap on the extra delay that ``COPY_SHARE`` imposes on the client, because a large copy is rare anyway.
 _MAX_COPY_DELAY_S: Final = 2.0
 #: A client that would have to wait longer for its next pause is refused.
 MAX_PAUSE_DELAY_S: Final = 10.0
@@ -184,7 +185,7 @@ class SessionLimit:
         self._limit = limit
         self._read_index = read_index
         self._opening: Counter[str] = Counter()
-        #: Set once the client has no more sessions being opened.
+        #: For each waiting client, an event that is set once none of the client's sessions is still being opened.
         self._settled: dict[str, asyncio.Event] = {}
 
     async def admit(self, machine: SessionMachine, open_one: Callable[[], Awaitable[SessionAnswer]]) -> SessionAnswer:
@@ -214,7 +215,8 @@ class SessionLimit:
                 )
             if count + self._opening[caller] < self._limit:
                 return
-            # The sum may count a session twice, as it is in the machine before its call resumes.  Wait and recount.
+            # The sum may count a session twice: a session appears in the machine before it leaves ``_opening``.  So
+            # wait and recount.
             await self._settled.setdefault(caller, asyncio.Event()).wait()
 
 
@@ -281,7 +283,7 @@ class Turn:
         return run
 
     def spend_on_snapshot(self, seconds: float) -> None:
-        """Charge the duration of a snapshot.  Commands continue meanwhile, but the log's syncs wait for its syncs."""
+        """Charge a snapshot's duration.  Commands continue meanwhile, but the snapshot's fsyncs delay log writes."""
         self.spend(PAUSE_SHARE * min(seconds / COPY_SHARE, seconds + _MAX_COPY_DELAY_S))
 
     def spend(self, seconds: float) -> None:
@@ -322,7 +324,7 @@ class Pauses:
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[Turn]:
-        """Wait until the current call's client may pause the machine; raises BusyError if that takes too long."""
+        """Wait until the current call's client may pause the machine; raises BusyError if the wait is too long."""
         client = CLIENT.get()
         if not client:
             yield Turn()

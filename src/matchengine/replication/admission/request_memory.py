@@ -68,7 +68,7 @@ class RequestMemory:
         self._client: Final = client
         self._started_bytes = 0
         self._has_large_answer = False
-        #: Callbacks of the streams that have stopped reading until there is room, in FIFO order.
+        #: Callbacks of the streams that wait for room or for the slot for a large answer, in FIFO order.
         self._waiting: dict[Callable[[], None], None] = {}
 
     def hold(self, size: int) -> None:

@@ -54,8 +54,8 @@ NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], Command
 Prepared: TypeAlias = tuple[C, Callable[[Any], None]]
 
 TIMEOUT_S: Final = 10.0
-#: The default window, equal to a node's read-ahead on a stream.  With half of it, large batches leave the node idle at
-#: times.
+#: The default limit for unanswered commands or batches, equal to the number of requests that a node reads ahead on a
+#: stream.  With half this window, the node would sometimes sit idle between large batches.
 WINDOW: Final = 64
 #: The maximum number of sessions that open concurrently, per event loop and address list.  Each makes a connection, and
 #: a thousand TLS handshakes at once would keep the leader from sending heartbeats.
@@ -72,7 +72,7 @@ class UnaryCall(Protocol):
         ...
 
     async def send(self, channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
-        """Call the method; returns its response in the form of a response on the stream, or raises gRPC's error."""
+        """Make the unary call, and return its response converted to the stream's message type; raises gRPC's error."""
         ...
 
 
@@ -124,7 +124,7 @@ class Ticket(Generic[A]):
     """Tracks one queued command for the caller that awaits its answer.
 
     ``heard`` is called with each response.  With ``keeps``, the responses are also joined into one result.  ``on_end``
-    is called when the command leaves the queue, even if the caller has given up.
+    is called when the command is answered or the session ends, even if the caller has given up.
     """
 
     __slots__ = ("assembly", "future", "heard", "keeps", "on_end")
@@ -143,10 +143,10 @@ class Ticket(Generic[A]):
 
 
 class ClientSession(Generic[C, A]):
-    """One session of a cluster; ``window`` commands, or batches of them, may be unanswered.
+    """One session with a cluster; at most ``window`` commands, or batches of them, may be unanswered.
 
-    ``watch``, if set, is called after every command written and every answer received.  ``new_stream`` opens a stream
-    to the node at an address.  The first command opens the session, unless :meth:`open` has done so.
+    ``watch``, if set, is called after every write to the stream and every response from it.  ``new_stream`` opens a
+    stream to the node at an address.  The first command opens the session, unless :meth:`open` has done so.
     """
 
     def __init__(
@@ -162,18 +162,19 @@ class ClientSession(Generic[C, A]):
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
         self.watch: Callable[[], None] | None = None
-        #: Whether the next command opens a new session once this one has ended.  Unanswered commands are never resent
-        #: in it.
+        #: Whether the next command opens a new session after this one has ended with an error that ``_allows_renewal``
+        #: accepts.  Unanswered commands are never resent in the new session.
         self.is_self_renewing = False
-        #: Whether :meth:`submit` raises once if the session ended with its last command unanswered.  The caller may not
-        #: have checked that command's future yet, and would otherwise continue in the new session unaware of the gap.
+        #: Whether the next :meth:`submit` raises the session's error if the session ended with the last submitted
+        #: command unanswered.  The caller may not have checked that command's future yet, and would otherwise continue
+        #: in the new session unaware of the gap.
         self.reports_gaps = False
         self._last_submitted: Ticket[A] | None = None
         self._gap: MatchEngineError | None = None
-        #: The owner's hook for the last step of opening.  It has its own timeout, and must succeed before any command
-        #: is sent.
+        #: The owner's hook for the last step of opening.  It must enforce its own timeout, and no command is sent until
+        #: it has succeeded.
         self.before_commands: Callable[[], Awaitable[None]] | None = None
-        #: Why the last stream could not be opened, for kinds of streams that do not open immediately.
+        #: Why the last stream failed.  Only streams that take time to open, such as binary order entry, set this.
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream
@@ -233,7 +234,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def is_needed(self) -> bool:
-        """Whether the session is open, or has a caller for whom it must keep trying to open."""
+        """Whether the session has opened, a call has ever been registered, or a caller is waiting for the opening."""
         return self.is_open or self._has_had_calls or self._opening.has_waiters
 
     async def open(self, timeout_s: float) -> None:
@@ -317,7 +318,7 @@ class ClientSession(Generic[C, A]):
         await self._calls.close_sessions(self.leader)
 
     async def release(self) -> None:
-        """After a failed :meth:`open`, give up the connections and the event loop, unless other callers need them."""
+        """After a failed :meth:`open`, close the connections and unbind the event loop, unless :attr:`is_needed`."""
         if not self.is_needed:
             await self._close_unused_sessions()
         if not self.is_needed:  # a call may have come meanwhile
@@ -330,7 +331,7 @@ class ClientSession(Generic[C, A]):
         await self._opening.wait()
 
     async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
-        """Return the result of ``ask`` for the leader's address, or for its successor's if the leader hangs.
+        """Return the result of ``ask(address)`` for the leader; if another node takes over meanwhile, ask that node.
 
         ``ask`` must not change the cluster, must have its own timeout, and must not raise gRPC errors.
         """
@@ -366,11 +367,14 @@ class ClientSession(Generic[C, A]):
                     self.driver.moved_from(leader, hint)
                 raise
             except asyncio.CancelledError:
-                check_cancelled()  # if this task was not cancelled, gRPC cancelled the call of a closed channel
+                check_cancelled()  # unless this task was cancelled, the call ended because its channel was closed
                 raise StoppedError("the client was closed") from None
 
     def renew(self) -> None:
-        """Start opening a new session if this one has expired.  Later commands wait, as they do for a new leader."""
+        """Start opening a new session if this one has expired, the cluster has closed it, or a renewal was refused.
+
+        Later commands wait for the new session, as they do for a new leader.
+        """
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
         has_ended = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
         self._gap = None
@@ -533,7 +537,7 @@ class ClientSession(Generic[C, A]):
             self._unary_call = self._calls.spawn(self._call_once(numbered, self.leader))
 
     async def _call_once(self, numbered: NumberedCommand[C, Ticket[A]], leader: str) -> None:
-        """Make one attempt.  The end of the session cancels it."""
+        """Make one attempt to send the command as a unary call.  The attempt is cancelled if the session ends."""
         commands = self.driver.commands
         ticket = numbered.ticket
         call = cast("UnaryCall", numbered.command)
@@ -668,7 +672,7 @@ class ClientSession(Generic[C, A]):
 
 
 def _allows_renewal(ending: MatchEngineError) -> bool:
-    """Whether an error has ended only the session, and not the client."""
+    """Whether a new session may be opened automatically after this error; not if an operator closed the old one."""
     if isinstance(ending, SessionClosedError):
         return not ending.is_by_operator
     return isinstance(ending, SessionExpiredError | SessionRefusedError | UnknownOutcomeError)

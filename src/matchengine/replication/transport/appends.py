@@ -25,7 +25,7 @@ from matchengine.util.link_timeout import LinkTimeout
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
-#: Limit for the queued requests to one peer; the core keeps fewer in flight.
+#: The limit for an ``Appender``'s unanswered requests, whether sent or still queued.  The core keeps fewer in flight.
 MAX_WAITING: Final = 128
 
 
@@ -179,7 +179,7 @@ class Appender:
         if due <= now and self._stream is not None:
             self._timeout.expired()
             self._stream.cancel()
-        # Check again within ``silence_s``: a large request may be answered early, and the next may have less time.
+        # Check again within ``silence_s``: a large request may be answered early, and the next may be due sooner.
         latest = now + self._silence_s
         self._deadline_timer = self._loop.call_at(min(due, latest) if due > now else latest, self._check_oldest)
 

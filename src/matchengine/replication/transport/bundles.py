@@ -22,12 +22,13 @@ from google.protobuf.message import DecodeError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.util.compression import compress, decompress
 
-#: The largest request (a full batch) and the largest response (one slice of an answer) that may go into a bundle.
+#: The size limits, before compression, for a request and for a response in a bundle.  They leave room for a full batch
+#: and for one slice of an answer.  Larger messages are sent outside bundles.
 MAX_REQUEST_BYTES: Final = 64 * 1024
 MAX_RESPONSE_BYTES: Final = 512 * 1024
 #: The most messages in a bundle.
 MAX_MESSAGES: Final = 16
-#: A bundle is full with this many compressed bytes.
+#: A bundle takes no more messages once it holds at least this many compressed bytes.
 _FULL_BYTES: Final = 256 * 1024
 #: How long reading one bundle's messages may hold the event loop before yielding, in seconds.
 _TURN_S: Final = 0.002
@@ -54,8 +55,8 @@ class MessageStream(Protocol):
 class BundledStream:
     """A :class:`MessageStream` on ``stream``, for one reader and one writer; ``is_client`` tells which end it is.
 
-    ``spawn`` starts the task that sends bundles.  Messages that were received but not yet read are charged to
-    ``memory``.
+    ``spawn`` starts the task that sends bundles.  The messages of a received bundle are charged to ``memory``
+    until they are read.
     """
 
     def __init__(

@@ -27,7 +27,8 @@ _SILENT_S: Final = 2.0
 _DIAL_S: Final = 5.0
 #: Extra time for the old connection's probe: a node that resumes after a stall answers both probes, in either order.
 _GRACE_S: Final = 0.5
-#: The pause between two checks.  It doubles while the node answers on neither connection.
+#: The bounds of the pause between two checks.  The pause doubles while the node answers on neither connection, and
+#: jitter shortens it by up to half.
 _MIN_REST_S: Final = 2.0
 _MAX_REST_S: Final = 16.0
 #: How many clients on one event loop may dial the same node concurrently.
@@ -44,8 +45,8 @@ class ConnectionCheck:
         self._on_replaced = on_replaced
         self._is_doubted = False
         self._is_closed = False
-        #: Whether any call has been answered during this check.  On a slow link, the probe may be queued behind such
-        #: calls.
+        #: Whether a call inside :meth:`until_replaced` has completed during this check.  Then the connection works, and
+        #: the probe may just be queued behind other calls on a slow link.
         self._has_served = False
         self._task: asyncio.Task[None] | None = None
         self._waits: set[asyncio.Timeout] = set()
@@ -101,7 +102,7 @@ class ConnectionCheck:
             probe.cancel()
 
     async def _dial_beside(self, old_probe: asyncio.Task[bool]) -> bool:
-        """Probe a new connection while ``old_probe`` has no response; returns like :meth:`_check`."""
+        """Probe a new connection, and switch to it if only the old one stays silent; returns like :meth:`_check`."""
         spare = self._channel.make()
         new_probe = asyncio.create_task(_is_answered(spare))
         try:

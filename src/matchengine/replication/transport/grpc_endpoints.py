@@ -20,12 +20,12 @@ from matchengine.replication.transport.instrumentation import plain_insecure_cha
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
-#: gRPC's default limit for received messages, which nodes keep.  Commands and Raft's requests are far smaller.  With a
+#: gRPC's default limit for received messages, which nodes keep.  Commands and Raft's requests fit within it.  With a
 #: higher limit, a few clients could fill a node's memory, and stall the node while it reads their requests.
 MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
 #: The size limit for a peer's response.
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024
-#: How many calls beyond a connection's limit gRPC still passes on, so that the node can refuse them with a reason.
+#: How many calls beyond a client's limit gRPC passes on per connection, so that the node can refuse them with a reason.
 _REFUSED_CALLS: Final = 128
 
 #: By default gRPC backs off for up to two minutes between connection attempts, and waits 30 s between DNS lookups.  A
@@ -42,8 +42,8 @@ _RECONNECT: Final = (
 #: up to two more minutes before it retransmits. gRPC sets this timeout only if keepalive pings are enabled.  The pings
 #: are rare, because nodes up to 0.8.0 disconnect clients that ping more often than every five minutes.
 _KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
-#: The initial flow-control window.  A response, or a client's large batches in flight, must fit even on a new
-#: connection.
+#: The initial flow-control window.  With it, even a new connection has room for a large response, or for the large
+#: batches that a client has in flight.
 WINDOW_BYTES: Final = 4 * 1024 * 1024
 _LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", WINDOW_BYTES)
 #: With large HTTP/2 frames, a thousand orders take one frame instead of three, and their response one instead of seven.
@@ -84,7 +84,8 @@ _SERVER_OPTIONS: Final = (
     ("grpc.compression_enabled_algorithms_bitset", 1 << grpc.Compression.NoCompression),
     # By default gRPC waits two minutes for the handshake of a silent connection.
     ("grpc.server_handshake_timeout_ms", int(1000 * HANDSHAKE_S)),
-    # Callers detect a frozen node with pings, but by default gRPC allows only one per five minutes.  See ``proxy.go``.
+    # Callers may detect a frozen node with pings, but by default gRPC allows only one per five minutes.  ``proxy.go``
+    # has the same setting.
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.keepalive_permit_without_calls", 1),
     # With SO_REUSEPORT, a second process could bind the same port and take some of the connections.
@@ -109,7 +110,10 @@ def service_channel(
 
 
 def peer_channel(address: str, tls: TlsDirectory | None = None, server_id: str = "") -> grpc.aio.Channel:
-    """A :class:`RenewedChannel` to the member at ``address``.  With ``tls``, only ``server_id`` is accepted there."""
+    """A :class:`RenewedChannel` to the member at ``address``.
+
+    With ``tls``, the member's certificate must be for ``server_id``.
+    """
     return _renewed_channel(address, _PEER_OPTIONS, tls, host_of(server_id))
 
 
@@ -135,11 +139,11 @@ def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host
 
 
 def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Options = ()) -> grpc.aio.Server:
-    """Create a node's server, without a port; ``open_calls`` limits the calls per connection, and 0 disables the limit.
+    """Create a node's server, without a port; ``open_calls`` is the node's limit of open calls per client, or 0.
 
-    gRPC's own limit is set somewhat higher, so that the node can refuse the excess calls with an error that names the
-    limit.  Calls beyond gRPC's limit queue in the client.  The program's ``own_options`` override options of the same
-    name.
+    gRPC's own limit per connection is set somewhat higher, so that the node can refuse the excess calls with an error
+    that names the limit.  Calls beyond gRPC's limit queue in the client.  If ``open_calls`` is 0, gRPC gets no limit.
+    The program's ``own_options`` override options of the same name.
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
     options = dict((*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()), *own_options))
@@ -177,7 +181,7 @@ class _Services:
 
 
 def add_port(server: grpc.aio.Server, address: str, tls: TlsDirectory | None = None) -> None:
-    """Have ``server`` listen at ``address``; raises RuntimeError when that cannot be bound."""
+    """Have ``server`` listen at ``address``; raises RuntimeError if the address cannot be bound."""
     if tls is None:
         server.add_insecure_port(address)
     else:
@@ -197,7 +201,7 @@ def _server_credentials(tls: TlsDirectory) -> grpc.ServerCredentials:
         served = found
         return _configuration(found)
 
-    fetch = cast("Callable[[], grpc.ServerCertificateConfiguration]", newer)  # the stubs do not know None
+    fetch = cast("Callable[[], grpc.ServerCertificateConfiguration]", newer)  # gRPC's type stubs do not allow None
     return grpc.dynamic_ssl_server_credentials(_configuration(served), fetch, require_client_authentication=True)
 
 

@@ -3,8 +3,9 @@
 All channels and servers of ``grpc.aio`` in a process share one thread, the poller, which lives as long as any of them.
 After a fork, gRPC starts its other threads again in the child, but not the poller.
 
-Rules of this file. gRPC's settings belong to the program, and nothing happens before the first channel or server of
-this package is made.  Any operation that would wait for a poller that cannot run raises RefusedError instead.
+Rules of this file.  The program owns gRPC's settings, so none is changed here.  No fork hook is installed until this
+package creates its first channel or server.  Any operation that would wait for a poller that cannot run raises
+RefusedError instead.
 
 gRPC has no public way to find, stop or restart the poller.  So three functions go beyond public interfaces, and each
 says why: ``_protect_poller_stack``, ``_refuse_new_endpoints`` and ``_has_lost_poller``.
@@ -83,10 +84,10 @@ class _Endpoints:
             self._refuse_new_endpoints()
 
     def _refuse_new_endpoints(self) -> None:
-        """Make the program's own new channels and servers of ``grpc.aio`` raise in this child.
+        """Raise RefusedError whenever the program itself creates a ``grpc.aio`` channel or server in this child.
 
-        They would hang because of this package's inherited endpoints.  The program's own endpoints do not pass through
-        :func:`guarded`, and gRPC has no hook for their creation, so their classes are patched.
+        Such an endpoint would hang because of this package's inherited endpoints.  The program's own endpoints do not
+        pass through :func:`guarded`, and gRPC has no hook for their creation, so their classes are patched.
         """
         for kind in (grpc.aio.Channel, grpc.aio.Server):
             kind.__new__ = self._refuse_aio  # type: ignore[method-assign]
@@ -110,7 +111,7 @@ def guarded(make: Callable[[], E]) -> E:
 
 
 def note_closed_endpoint() -> None:
-    """Have the next fork free closed channels and servers first, so that the child can make its own."""
+    """Request a garbage collection before the next fork, so that closed endpoints do not block gRPC in the child."""
     _endpoints.may_have_garbage = True
 
 
@@ -146,7 +147,7 @@ def _has_gevent_patched(module: str) -> bool:
 
 
 def _has_lost_poller() -> bool:
-    """Whether a fork has left behind a poller that the program's own use of ``grpc.aio`` has started.
+    """Whether this process was forked while a poller ran for the program's own ``grpc.aio`` channels or servers.
 
     A fork hook cannot detect this, because this package may be imported only in the child, and ``threading.enumerate``
     omits the parent's threads.  But Python keeps a private set of all thread objects, and a thread object keeps its

@@ -21,7 +21,7 @@ T = TypeVar("T")
 #: Starts writing a snapshot; see :class:`~matchengine.replication.contracts.storage.SnapshotStore`.
 CreateSink: TypeAlias = Callable[[SnapshotMeta], SnapshotSink]
 
-#: Bytes that are collected before they are written.
+#: How many bytes of a snapshot are buffered before they are written to the sink.
 _WRITE_BYTES: Final = 1024 * 1024
 #: Time without data after which a transfer has failed, in seconds.
 _SILENCE_S: Final = 30.0
@@ -170,7 +170,7 @@ def _error_of(task: asyncio.Task[str]) -> str:
 
 
 class _SinkThread:
-    """A snapshot sink on its own thread, so that an abort runs after the write that it interrupts."""
+    """Runs a snapshot sink on a single thread, so that an abort waits for a write that is still in progress."""
 
     def __init__(self, create_sink: CreateSink) -> None:
         self._create_sink = create_sink

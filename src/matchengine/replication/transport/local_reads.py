@@ -1,7 +1,7 @@
 """Lets a client read directly from a node that runs in the same event loop, bypassing gRPC.
 
-A local read skips the connection, serialization, admission control and any second node, all of which take longer than
-the read itself.
+Over gRPC, the connection, serialization, admission control and a possible detour to another node take longer than the
+read itself.  A local read skips them all.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ LocalRead: TypeAlias = Callable[[str, Any, str], Awaitable[Any]]
 
 
 class NotServedError(Exception):
-    """The read cannot be served locally.  The caller falls back to gRPC, which reports the error or waits."""
+    """The read cannot be served locally.  The client repeats it over gRPC, with the usual errors and retries."""
 
 
 class LocalChannel:
-    """The subset of a gRPC channel that stubs need for local reads by a client of the cluster ``cluster_id``."""
+    """Stands in for a gRPC channel: its stubs pass each read to ``serve``, along with the client's ``cluster_id``."""
 
     def __init__(self, serve: LocalRead, cluster_id: str) -> None:
         self._serve = serve

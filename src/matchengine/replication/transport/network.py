@@ -48,10 +48,12 @@ from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 #: The error of older HashiCorp nodes for a request that they do not know.
 _UNEXPECTED_COMMAND: Final = "unexpected command"
-#: Limit for the pending small calls (RequestVote, RequestPreVote and TimeoutNow) to one peer.
+#: A small request (RequestVote, RequestPreVote or TimeoutNow) fails at once if this many calls to the peer are pending,
+#: counting small requests and snapshot transfers.
 _MAX_CALLS: Final = 64
-#: A peer's streams are closed after one to two such periods without a request.  Otherwise an idle stream would stay on
-#: the old connection after the link has reconnected, and no probe would keep that connection in use.
+#: The interval of the check for idle peers, whose streams are closed after one to two intervals without a request.
+#: Otherwise, after the link has reconnected, an idle stream would stay on the old connection, which no probes keep
+#: alive.
 _IDLE_S: Final = 5.0
 
 
@@ -108,8 +110,8 @@ class GrpcNetwork:
             unreachable_s = 2 * self._timing.election_timeout_ms / 1000
             reachability = Reachability(to.id, to.address, unreachable_s, self._loop.time)
         elif peer.reachability.may_be_another:
-            # Another server may have taken over the peer's old IP address.  That connection does not fail, and gRPC
-            # resolves a name again only after a failure, so force a reconnect.
+            # Another server may have taken over the peer's old IP address.  The connection to that server does not
+            # fail, and gRPC resolves a name again only after a failure, so force a reconnect.
             link.reconnect()
             reachability = peer.reachability
             reachability.reconnected()

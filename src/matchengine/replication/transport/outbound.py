@@ -22,9 +22,10 @@ T = TypeVar("T")
 OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
 
 _CHUNK_BYTES: Final = 64 * 1024
-#: How long a write may be blocked because the peer accepts no data, in seconds.
+#: The base timeout for a write that blocks because the peer accepts no data, in seconds.  ``_within`` adds the time
+#: that buffered data needs on a slow link.
 _PROGRESS_S: Final = 10.0
-#: How long the response may take, in seconds: the peer first stores the snapshot and restores its state machine.
+#: The base timeout for the response, in seconds: the peer first stores the snapshot and restores its state machine.
 _ANSWER_S: Final = 300.0
 
 
@@ -39,7 +40,7 @@ class SnapshotSender:
         self._answer_timeout = LinkTimeout(_ANSWER_S)
 
     async def send(self, request: InstallSnapshot) -> pb.InstallSnapshotResponse:
-        """Send the snapshot; returns the response.  Raises errors of the store and of the call, and TimeoutError."""
+        """Send the snapshot and return the response; raises the snapshot store's errors, gRPC's, and TimeoutError."""
         size, chunks = await asyncio.to_thread(self._open_snapshot, request.snapshot)
         call = self._stub.InstallSnapshot()
         try:

@@ -1,6 +1,6 @@
-"""The connections from this node to each other member, which Raft and all other calls between members share.
+"""The connections from this node to each other member, shared by Raft and most other calls between members.
 
-Connecting only during a failover would need a DNS lookup and a handshake at the worst moment.  So a link outlives its
+Connecting on demand would put a DNS lookup and a handshake into the middle of a failover.  So a link outlives its
 calls, and ``host/link_probes.py`` keeps it warm.
 """
 
@@ -21,8 +21,9 @@ from matchengine.replication.transport.renewed_channel import RenewedChannel
 class PeerLink:
     """Two channels to one server, each with a connection of its own.
 
-    ``bulk`` carries entries and snapshots, and ``urgent`` everything else.  On one connection, heartbeats would wait
-    behind megabytes, and a follower that is catching up could start an election.
+    ``bulk`` carries appends and snapshots; ``urgent`` carries heartbeats, votes and the other calls.  On a single
+    connection, heartbeats would wait behind megabytes of entries, and a follower that is catching up could start an
+    election.
     """
 
     def __init__(self, server: Server, tls: TlsDirectory | None) -> None:
@@ -35,7 +36,7 @@ class PeerLink:
         self._checks = {each: ConnectionCheck(server.address, each, lambda: None) for each in self._renewed}
 
     def reconnect(self) -> None:
-        """Make new calls on new connections, which begin with a look-up of the name.  Calls in flight continue."""
+        """Replace both connections, which resolves the host name again.  Calls in flight continue on the old ones."""
         for channel in self._renewed:
             channel.replace(channel.make())
 
@@ -73,7 +74,7 @@ class PeerLinks:
         return link
 
     def close_unused(self) -> None:
-        """Close the links that were not used since the previous call, such as links to removed members."""
+        """Close the links that were not used since this method last ran, such as links to removed members."""
         for key in self._links.keys() - self._used:
             task = asyncio.create_task(self._links.pop(key).close())
             self._closing.add(task)

@@ -18,14 +18,14 @@ from matchengine.replication.transport.wire import WireError
 #: Decodes the response to a request; raises WireError.
 Decode: TypeAlias = Callable[[Request, Any], Response]
 
-#: The errors of a call without a usable response.
+#: The exceptions that mean that a call got no usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)
 #: The status codes of a call to which no server has responded.
 _SILENCE: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
 
 
 def raise_if_cancelled() -> None:
-    """Raise CancelledError if this task was cancelled, not its call: gRPC raises the same error for both."""
+    """Raise CancelledError if this task itself was cancelled; gRPC also raises it if only the call was."""
     task = asyncio.current_task()
     if task is not None and task.cancelling():
         raise asyncio.CancelledError
@@ -77,14 +77,14 @@ class Pending:
 
 _logger = logging.getLogger(__name__)
 
-#: Time between two messages about the same silent peer, in seconds.
+#: The minimum time between two warnings about the same silent peer, in seconds.
 _REMIND_S: Final = 60.0
-#: If calls are only refused for this many seconds, a different server may be at the peer's address.
+#: If calls have been refused for this many seconds, and none answered, a different server may be at the peer's address.
 _REFUSING_S: Final = 1.0
 
 
 class Reachability:
-    """One peer, which counts as unreachable when its calls have failed for ``timeout_s`` without an answer."""
+    """Tracks the calls to one peer, and logs a warning once they have failed for ``timeout_s`` without an answer."""
 
     def __init__(self, server_id: ServerId, address: str, timeout_s: float, clock: Callable[[], float]) -> None:
         self._peer = {"peer": server_id, "address": address}
@@ -101,7 +101,7 @@ class Reachability:
         return self._refused_since is not None and self._clock() - self._refused_since >= _REFUSING_S
 
     def reconnected(self) -> None:
-        """The peer has new connections."""
+        """Forget earlier refusals, because the connections to the peer have been replaced."""
         self._refused_since = None
 
     def answered(self) -> None:

@@ -23,11 +23,13 @@ import grpc
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint
 from matchengine.replication.transport.host_names import HostName
 
-#: The minimum age at which a channel is replaced for a new DNS lookup.  Before that, gRPC's own backoff is still short.
+#: How old a channel must be before a new call or ``look_up_again`` replaces it to force a DNS lookup.  Until then,
+#: gRPC's own backoff is still short.
 _RENEW_S: Final = 5.0
 #: How often a replaced channel is polled to see whether its calls have ended.
 _POLL_S: Final = 1.0
-#: A channel that cannot connect stops dialing after one to two such periods without a call.
+#: The interval of the check for an unused channel.  A channel that cannot connect stops dialing after one to two
+#: intervals without a call.
 _UNUSED_S: Final = 0.5
 
 _Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
@@ -82,7 +84,10 @@ class RenewedChannel:
         del self._replaced[channel]
 
     def look_up_again(self) -> None:
-        """Reconnect with a new DNS lookup, because the current connection may lead to the host's old IP address."""
+        """Reconnect with a new DNS lookup, because the current connection may lead to the host's old IP address.
+
+        Does nothing if the host has no DNS name, or if the channel is younger than ``_RENEW_S``.
+        """
         if self._may_look_up():
             self.replace(self.make())
 
@@ -91,7 +96,8 @@ class RenewedChannel:
 
     def _method(self, kind: str, *method: Any, **codecs: Any) -> Callable[..., Any]:
         def call(*arguments: Any, **options: Any) -> Any:
-            # gRPC raises the same error, but first registers the method in freed memory, which can crash the process.
+            # gRPC would raise the same error, but only after registering the method in freed memory, which can crash
+            # the process.
             if self._is_closed:
                 raise grpc.aio.UsageError("Channel is closed.")
             if self._may_look_up() and self.newest.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
@@ -138,7 +144,7 @@ class RenewedChannel:
     def _follow_name(self, name: HostName) -> None:
         """Switch to the cached IP addresses during a DNS outage, and back to the name afterwards."""
         is_ready = self.newest.get_state() is grpc.ChannelConnectivity.READY
-        # A new connection may lead to a new IP address.
+        # Refresh the cached addresses unless the connection has stayed up: the host may have moved.
         if not (is_ready and self._was_ready):
             name.look_up()
         self._was_ready = is_ready

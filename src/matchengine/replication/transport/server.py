@@ -37,7 +37,7 @@ FindCaller: TypeAlias = Callable[[CallContext], str]
 
 #: Limit for the unanswered requests of one pipeline; reading pauses above it.
 _MAX_OUTSTANDING: Final = 64
-#: Time between two log messages about refused requests, in seconds, because refused peers retry.
+#: The minimum time between two warnings about refused requests, in seconds.  Peers retry, which would flood the log.
 _COMPLAINT_EVERY_S: Final = 10.0
 _MALFORMED: Final = "the request is malformed"
 
@@ -48,8 +48,8 @@ class RaftTransportService(RaftTransportServicer):
     """Passes requests to ``handler`` on the loop's thread, in the order in which each peer sent them.
 
     Responses contain ``server_id`` and ``address``.  ``create_sink`` is called on another thread for each incoming
-    snapshot.  A failure of the core ends the call with status UNKNOWN and the text, as HashiCorp's nodes do.
-    With ``identify``, a request is refused unless the certificate of its sender names the same id.
+    snapshot.  If the core fails a request, the call ends with status UNKNOWN and the error's text, as on HashiCorp's
+    nodes.  With ``identify``, a request is refused unless the id in its header matches the sender's certificate.
     """
 
     def __init__(

@@ -15,7 +15,7 @@ from matchengine.replication.admission.handlers import UNPARSABLE
 
 _Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 _Behaviour: TypeAlias = Callable[[Any, _Context], Awaitable[Any]]
-#: Ends a call with the status that its service uses for such requests.
+#: Ends a call with the status that its service uses for malformed requests.
 Refuse: TypeAlias = Callable[[_Context], Awaitable[NoReturn]]
 
 

@@ -1,7 +1,8 @@
 """Conversion between the core's messages and the protobuf messages of the Raft transport.
 
-Every message has a header, even if it is empty: the Go nodes dereference it without a check.  Incoming messages are
-validated before they reach the core.  An invalid one raises :class:`WireError`, whose text is sent to the caller.
+Every outgoing message has a header, because the Go nodes dereference the header without a check.  Incoming messages are
+validated before they reach the core.  An invalid message raises :class:`WireError`; for a request, the error's text is
+sent back to the peer.
 """
 
 from __future__ import annotations
@@ -33,8 +34,9 @@ from matchengine.wire import raft_transport_pb2 as pb
 PROTOCOL_VERSION: Final = 3
 SNAPSHOT_VERSION: Final = 1
 
-#: Limits for incoming requests.  HashiCorp's leaders limit batches by count, not by bytes.  An accepted entry must fit
-#: into the 4 MiB that a gRPC server receives by default, or it could not be replicated further.
+#: Limits for incoming messages.  A batch is limited here only by its number of entries, because that is how HashiCorp's
+#: leaders limit theirs.  An accepted entry must fit into the 4 MiB that a gRPC server receives by default, or this node
+#: could not replicate it to others.
 MAX_NAME_BYTES: Final = 1024
 MAX_ENTRIES: Final = 1024
 MAX_ENTRY_DATA_BYTES: Final = 4 * 1024 * 1024 - 8 * 1024
@@ -91,7 +93,7 @@ def _name(field: str, value: bytes) -> str:
 
 
 def encode_append_entries(header: pb.RPCHeader, request: AppendEntries) -> pb.AppendEntriesRequest:
-    """Encode the request; ``leader`` is always set, because receivers recognise a heartbeat by it."""
+    """Encode the request; ``leader`` is always set, because HashiCorp's nodes need it to recognise a heartbeat."""
     return pb.AppendEntriesRequest(
         rpc_header=header,
         term=request.term,
@@ -148,7 +150,7 @@ def encode_install_snapshot(header: pb.RPCHeader, request: InstallSnapshot, size
 
 
 def encode_snapshot_data(header: pb.RPCHeader, data: bytes) -> pb.InstallSnapshotRequest:
-    """A data message of the stream.  It repeats the header, because with TLS the Go node checks each one's sender."""
+    """A data message of the stream.  It repeats the header, whose id a Go node with TLS checks in every message."""
     return pb.InstallSnapshotRequest(rpc_header=header, data=data)
 
 
@@ -253,7 +255,7 @@ def _decode_entry(message: pb.Log) -> Entry:
 
 
 def _decode_stamp(stamp: Timestamp) -> int:
-    """Nanoseconds since the epoch, without floats, which lose precision; Go's zero time is in the year 1."""
+    """Nanoseconds since the epoch, computed without floats to stay exact; negative for Go's zero time (the year 1)."""
     if not 0 <= stamp.nanos < _NANOSECONDS:
         raise WireError(f"appended_at: {stamp.nanos} ns are not within a second")
     return stamp.seconds * _NANOSECONDS + stamp.nanos
