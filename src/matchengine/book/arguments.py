@@ -39,11 +39,11 @@ class BookTerms(TypedDict, total=False):
     self_trade: SupportsIndex | str | None
     #: The order waits until a trade has reached this price.
     stop_price: Number | None
-    #: Whether the order waits until the price has moved in its favour to ``stop_price``.
+    #: Make the stop a take-profit order: a sell triggers at or above ``stop_price``, and a buy at or below it.
     take_profit: bool
     #: The distance of a trailing stop, such as 0.25 or "1.5%".
     trail: Number | None
-    #: The price that a trade must reach before a ``trail`` starts to follow.
+    #: The price that a trade must reach before a trailing stop starts to follow the market.
     activation_price: Number | None
     #: The quantity that an iceberg order displays at a time.
     display_quantity: Number | None
@@ -62,7 +62,7 @@ class BookTerms(TypedDict, total=False):
 
 
 class BookRules(TypedDict, total=False):
-    """The rules of a book, which are the same as for an instrument of the exchange. 0 or False removes a rule."""
+    """A book's trading rules, which work as they do for an instrument on the exchange.  0 or False turns a rule off."""
 
     #: "continuous", "pre-open", "opening-auction", "closing-auction", "volatility-auction", "closed" or "halted".
     phase: SupportsIndex | str
@@ -86,21 +86,21 @@ class BookRules(TypedDict, total=False):
     min_quantity: Number
     #: The maximum quantity of an order.
     max_quantity: Number
-    #: The minimum notional of an order, except a market order.
+    #: The minimum notional of an order.  It does not apply to market orders.
     min_amount: Number
     #: The maximum notional of an order.
     max_amount: Number
     #: How far past the best price a market order may trade, as a price difference.
     collar: Number
-    #: A trade further than this from the last price starts a volatility auction.
+    #: An order that would trade further than this from the last price starts a volatility auction instead.
     band: Number
-    #: A trade further than this from ``reference_price`` starts a volatility auction.
+    #: An order that would trade further than this from ``reference_price`` starts a volatility auction instead.
     static_band: Number
     #: The centre of the static band.
     reference_price: Number
     #: Cancel the part of an order that would trade outside a band, instead of starting an auction.
     cancel_beyond_band: bool
-    #: The length of a volatility auction, in the book's time.
+    #: The duration of a volatility auction, in the units of the book's clock.  With 0, it lasts until you end it.
     auction_time: SupportsIndex
     #: When the pre-open phase begins every day, in nanoseconds since midnight, UTC.
     pre_open_at: SupportsIndex
@@ -115,7 +115,7 @@ class BookRules(TypedDict, total=False):
 
 
 def word_for(member: IntEnum) -> str:
-    """How a caller writes a choice, such as ``cancel-newest``."""
+    """The word that callers use for an enum member, such as ``cancel-newest``."""
     return member.name.lower().replace("_", "-")
 
 
@@ -128,7 +128,7 @@ SIDES: Final = _choices(Side)
 SELF_TRADES: Final = _choices(SelfTrade)
 PEGS: Final = _choices(each for each in Peg if each < FLOATING)
 PHASES: Final = _choices(each for each in Phase if each != Phase.DELISTED)
-#: The protocol uses a different number for DAY, because 0 is the default value of a message field.
+#: DAY is 0 in the engine, but has another number in the protocol, where 0 means that the field is not set.
 TIMES_IN_FORCE: Final = _choices(filter(None, TimeInForce)) | dict.fromkeys(("day", DAY), int(TimeInForce.DAY))
 
 
@@ -142,7 +142,7 @@ def parse_choice(field: str, value: object, choices: Mapping[Any, int]) -> int:
 
 
 def parse_whole(field: str, value: object, lowest: int = 0, highest: int = MAX_INT64) -> int:
-    """An integer of Python or NumPy within these bounds."""
+    """Validate a Python or NumPy integer from ``lowest`` to ``highest``, and return it as an ``int``."""
     if not isinstance(value, (int, Integral)):
         raise TypeError(f"{field}: {shown(value)} is {type(value).__name__}, not a whole number")
     if not lowest <= int(value) <= highest:
@@ -167,7 +167,7 @@ def parse_client_id(field: str, value: object) -> int:
 
 
 def parse_time(field: str, value: object) -> int:
-    """A whole number, or the nanoseconds since the epoch of a datetime with a time zone."""
+    """Validate a time.  An integer is returned as it is; an aware datetime becomes nanoseconds since the epoch."""
     if isinstance(value, datetime):
         from matchengine.venue.client.arguments import time_ns  # noqa: PLC0415 - it loads the protocol's messages
 

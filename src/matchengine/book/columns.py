@@ -51,8 +51,8 @@ class Column:
     def __init__(self, name: str, given: Any, length: int) -> None:
         self.name = name
         self._is_one_value = length_of(name, given) is None
-        #: None for a numeric column, whose ``_values`` has one entry per row.  Any other column is dictionary-encoded:
-        #: each row's code is an index into ``_values``.
+        #: None if ``_values`` is a NumPy array of numbers or times, with one entry per row.  Any other column is
+        #: dictionary-encoded: each row's code is an index into ``_values``.
         self._codes: Array | None
         if self._is_one_value:
             self._values = _objects([np.asarray(given)[()]])
@@ -94,7 +94,7 @@ class Column:
         return np.where(self.is_empty, np.array(None), cells) if self.is_empty.any() else cells
 
     def require(self, is_needed: Array, rule: str) -> None:
-        """Raise MissingValueError if one of these cells is empty."""
+        """Raise MissingValueError if a cell is empty in a row where ``is_needed`` is True."""
         if (is_missing := is_needed & self.is_empty).any():
             row = int(is_missing.argmax())
             raise MissingValueError(f"{self.name}[{row}]: there is no value, but {rule}")
@@ -178,7 +178,7 @@ class Column:
 
 
 def length_of(name: str, given: Any) -> int | None:
-    """The number of a column's cells, or None for a single value."""
+    """The number of cells in a column, or None for a single value."""
     shape = getattr(given, "shape", None)
     if shape is not None and len(shape) > 1:
         raise ValueError(f"{name}: the shape {shape} is not that of one column; pass a table as the first argument")
@@ -195,7 +195,7 @@ def parse_table_time(field: str, value: Any) -> int:
     if isinstance(value, time):
         raise TypeError(f"{field}: {value} is a time of day; give a datetime, or a timedelta since the book's time 0")
     if isinstance(value, timedelta):
-        # The timedeltas of pandas have nanoseconds.
+        # A pandas Timedelta also has nanoseconds, which the division drops.
         value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
     elif isinstance(value, np.datetime64 | np.timedelta64):
         nanoseconds, is_plain = _plain_wholes(np.asarray(value), 0, MAX_INT64)
@@ -246,7 +246,8 @@ def _highest_exact(dtype: Any) -> int:
 def _whole(field: str, value: Any) -> Any:
     """Turn a whole float or Decimal into an int, and return any other value unchanged.
 
-    An integer column often arrives as floats, because one empty cell is enough to change its dtype.
+    An integer column often arrives as floats, because one empty cell is enough to change its dtype.  A float so large
+    that it may have been rounded raises ValueError.
     """
     if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
         return int(value)

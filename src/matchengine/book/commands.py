@@ -34,7 +34,7 @@ INSTRUMENT: Final = 1
 
 _PERCENT: Final = Scale("step", 1, 2)
 _MAX_PEG_OFFSET: Final = 2**31 - 1
-#: The keywords that fit into the command record.  All others need an attribute record.
+#: The ``BookTerms`` that fit into the command record.  All other terms need an attribute record.
 _COMMAND_TERMS: Final = frozenset({"time_in_force", "post_only", "self_trade"})
 
 
@@ -107,7 +107,11 @@ class Commands:
         return Trail.TICKS, self._prices.count("trail", trail)
 
     def _minimum_or_start(self, terms: Mapping[str, Any]) -> tuple[int, int]:
-        """The flags and value of the one field for ``min_quantity``, ``activation_price`` or a trail's stop price."""
+        """The flags and the value for the attribute record's ``min_quantity`` field.
+
+        That field holds one of ``min_quantity``, ``activation_price`` or a trailing stop's ``stop_price``, and the
+        flags say which.
+        """
         meanings = {"min_quantity": (0, self._quantities), "activation_price": (AttributeFlag.ACTIVATION, self._prices)}
         if "trail" in terms:
             meanings["stop_price"] = (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS, self._prices)

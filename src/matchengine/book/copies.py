@@ -21,7 +21,7 @@ _COLLECTIONS: Final = (list, tuple, set, frozenset, deque)
 
 
 def copied(values: Sequence[Any], memo: dict[int, Any]) -> list[Any]:
-    """Deep copies of the values.  A list or dict is copied even if it holds a lock or a file, which is shared.
+    """Deep copies of the values.  A list or dict that holds a lock or a file is copied; only that item is shared.
 
     ``memo`` must already map the id of the book to its copy.
     """

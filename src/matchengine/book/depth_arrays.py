@@ -27,7 +27,7 @@ def parse_levels(levels: object, rows: int) -> int:
 
 
 def empty_depth(shape: int | tuple[int, int]) -> dict[str, Any]:
-    """Arrays whose cells are undefined until a ``DepthWriter`` has filled them."""
+    """Allocate the six depth arrays.  They are uninitialized until a ``DepthWriter`` fills them."""
     return {
         "bid_price": np.empty(shape),
         "bid_quantity": np.empty(shape),

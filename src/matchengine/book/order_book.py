@@ -34,10 +34,11 @@ from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Phase, Rule
 
-#: Only a book with floats or reports is pickled in format 2, which older versions refuse.  They can load all others.
+#: Only a book with floats or reports is pickled in format 2, which older versions refuse.  Every other book uses
+#: format 1, so that those versions can still load it.
 _PICKLE_FORMAT: Final = 2
 _PLAIN_PICKLE_FORMAT: Final = 1
-#: The price levels of each side that a printed book shows.
+#: How many price levels per side a printed book shows.
 _PRINTED_LEVELS: Final = 10
 #: A subclass that overrides one of these methods controls how it is pickled and copied.
 _STATE_METHODS: Final = ("__getstate__", "__setstate__")
@@ -67,7 +68,7 @@ class _CompiledProperty(property):
 
 
 class OrderBook(_Generic[Value]):
-    """The order book of one instrument, in your process.  ``docs/guides/order-book.md`` is its guide.
+    """An in-process order book for one instrument.  See ``docs/guides/order-book.md`` for an introduction.
 
     Prices are multiples of ``tick``, and quantities of ``lot``.  Give them as ``int``, ``str``, ``Decimal``, ``float``
     or NumPy's scalars; they come back as ``Decimal``, or with ``floats`` as the nearest ``float``.  With ``reports``,
@@ -164,7 +165,7 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Order[Value]:
-        """Cancel an order, which is named as for :meth:`order`, and return its state.
+        """Cancel an order, and return its state.  Identify the order as in :meth:`order`.
 
         If the order is not open, the status is ``rejected``, and the reason ``UNKNOWN_ORDER``.
         """
@@ -179,7 +180,10 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Order[Value]:
-        """Take ``quantity`` off an open order, which keeps its place in the queue, and return its state."""
+        """Reduce an open order by ``quantity``, and return its state.
+
+        The order keeps its place in the queue, or is cancelled if nothing is left.
+        """
         return self.__calls.reduce(order, order_id, cl_ord_id, account, quantity)
 
     def replace(
@@ -198,10 +202,11 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Order[Value]:
-        """Amend an open order, and return its state and its trades.  Omitted values and its ``order_id`` stay.
+        """Amend an open order, and return its state and its trades.
 
-        ``quantity`` is the new total including fills, or with ``quantity_is_leaves`` what remains.  The order goes to
-        the back of the queue with a new price, a larger quantity or ``lose_place``.
+        The order keeps its ``order_id``, and any value that you omit.  ``quantity`` is the new total including fills,
+        or the new open quantity if ``quantity_is_leaves`` is set.  A new price, a larger quantity or ``lose_place``
+        sends the order to the back of the queue.
         """
         return self.__calls.replace(
             order, order_id, cl_ord_id, account,
@@ -211,7 +216,10 @@ class OrderBook(_Generic[Value]):
     def cancel_all(
         self, *, account: SupportsIndex, side: SupportsIndex | str | None = None
     ) -> tuple[Trade[Value], ...]:
-        """Cancel an account's orders, optionally on one side.  Return the trades of floating pegs that then cross."""
+        """Cancel an account's orders, optionally on one side only, and return any resulting trades.
+
+        Cancelling can change the best prices, which can make floating pegs cross and trade.
+        """
         command = CommandRecord(
             CommandType.CANCEL_ALL,
             side=0 if side is None else parse_choice("side", side, SIDES),
@@ -224,7 +232,7 @@ class OrderBook(_Generic[Value]):
     # --- rules, time and replays -----------------------------------------------------------
 
     def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade[Value], ...]:
-        """Change these rules, and return the trades that follow, as when a new ``phase`` ends an auction."""
+        """Change the given rules, and return any resulting trades, for example when a new ``phase`` ends an auction."""
         calls = self.__calls
         batch = calls.commands.rules(rules)
         with calls.lock:
@@ -234,7 +242,7 @@ class OrderBook(_Generic[Value]):
         """Advance the clock, process the events that are due, such as an auction's end, and return their trades.
 
         The time is a whole number in any unit, or a datetime with a time zone, which becomes nanoseconds since the
-        epoch.  ``DAY`` orders and daily phases need those nanoseconds.
+        epoch.  ``DAY`` orders and the daily phase schedule assume that the time is in nanoseconds since the epoch.
         """
         goal = arguments.parse_time("time", time)
         calls = self.__calls
@@ -261,7 +269,7 @@ class OrderBook(_Generic[Value]):
         ignore: Collection[str] = (),
         **columns: Any,
     ) -> Replay:
-        """Execute the rows of a table in their order, and return the trades as columns.  This needs NumPy.
+        """Execute the rows of a table in order, and return the trades as columns.  This needs NumPy.
 
         The first argument is a table of pandas, Polars or Arrow, a dict of columns, or the ``rest`` of a replay.
         Columns can also be given as arguments, each as a list, an array or one value for all rows.
@@ -269,11 +277,13 @@ class OrderBook(_Generic[Value]):
         A row's ``action`` names a method: "limit", "market", "cancel", "reduce" or "replace".  "new" is a limit order
         if it has a price or a peg, and otherwise a market order.  The other columns are the method's keywords, and an
         empty cell is an omitted keyword.  An order is found by its ``account`` and ``cl_ord_id``.  Cells that an action
-        does not use are ignored.  The clock advances to each row's ``time``, which may also be a timedelta since 0.
+        does not use are ignored, except that a "replace" refuses terms that it cannot change, such as a ``peg``.  The
+        clock advances to each row's ``time``, which may also be a timedelta since time 0.
 
-        With ``levels``, the result has that many price levels after each row.  With ``until``, only the rows up to and
-        including that time are executed, and the clock advances to it.  Unless listed in ``ignore``, an unknown column
-        causes a warning, or an error if it might change an order.  If any cell is malformed, no row is executed.
+        With ``levels``, the result records that many price levels per side after each row.  With ``until``, only the
+        rows up to and including that time are executed, and the clock advances to it.  Unless listed in ``ignore``, an
+        unknown column is an error if it might change an order.  Otherwise it causes a warning, unless it is empty or
+        purely descriptive, like ``note``.  If any cell is malformed, no row is executed.
         """
         from matchengine.book import replays  # noqa: PLC0415 - NumPy is optional
 
@@ -332,12 +342,12 @@ class OrderBook(_Generic[Value]):
 
     @property
     def best_bid(self) -> Value | None:
-        """The highest displayed price of a buyer, or None."""
+        """The highest displayed bid price, or None."""
         return self.__calls.best_bid
 
     @property
     def best_ask(self) -> Value | None:
-        """The lowest displayed price of a seller, or None."""
+        """The lowest displayed ask price, or None."""
         return self.__calls.best_ask
 
     @property
@@ -359,14 +369,15 @@ class OrderBook(_Generic[Value]):
         return calls.price_values[ticks] if ticks else None
 
     def depth(self, levels: SupportsIndex | None = None) -> Depth[Value]:
-        """Return the best ``levels`` price levels of each side, or all, with their displayed quantities."""
+        """Return the best ``levels`` price levels of each side (all by default), with their displayed quantities."""
         return self.__calls.depth(levels)
 
     def depth_arrays(self, levels: SupportsIndex) -> dict[str, Any]:
         """Return the best ``levels`` prices of each side as NumPy arrays of that length, the best first.
 
         The keys are ``bid_price``, ``bid_quantity``, ``bid_orders``, and the same for ``ask``.  Prices and quantities
-        are the nearest floats.  Where a side has no further price level, the price is NaN, and the others are 0.
+        are the nearest floats.  If a side has too few levels, its prices are padded with NaN, and its other arrays
+        with 0.
         """
         from matchengine.book.depth_arrays import present_depth  # noqa: PLC0415 - NumPy is optional
 
@@ -382,9 +393,9 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Order[Value] | None:
-        """Return an order's present state, or None if it is not open.  The book forgets the orders that have ended.
+        """Return an order's current state, or None if it is not open.  The book does not keep finished orders.
 
-        Name it by what an earlier call has returned, by its ``order_id``, or by its ``cl_ord_id`` and ``account``.
+        Identify the order by an ``Order`` from an earlier call, by ``order_id``, or by ``cl_ord_id`` and ``account``.
         """
         calls = self.__calls
         with calls.lock:
@@ -399,11 +410,11 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         account: SupportsIndex = 0,
     ) -> Value | None:
-        """Return the quantity ahead of an order in the queue at its price.  Name the order as for :meth:`order`.
+        """Return the quantity ahead of an order in the queue at its price.  Identify the order as in :meth:`order`.
 
         An iceberg counts with its displayed quantity only, because its next tranche queues at the back.  The result is
-        None for an order in no such queue: an order that has ended, an untriggered stop, a floating peg, or a market
-        order.
+        None if the order is not in the displayed book: a finished order, an untriggered stop, a floating peg, a market
+        order, or an at-the-close order before its auction.
         """
         calls = self.__calls
         with calls.lock:
@@ -412,7 +423,7 @@ class OrderBook(_Generic[Value]):
         return None if lots is None else calls.quantity_values[lots]
 
     def orders_at(self, side: SupportsIndex | str | None, price: Number | None) -> list[Order[Value]]:
-        """Return the displayed orders at a price, from the front of the queue to its back.  The price None has none."""
+        """Return the displayed orders at a price, in queue order.  The list is empty if ``price`` is None."""
         if price is None:
             return []
         direction = parse_choice("side", side, SIDES)
@@ -422,14 +433,14 @@ class OrderBook(_Generic[Value]):
             return [*map(calls.decoder.open_order, calls.engine.orders_at(INSTRUMENT, direction, ticks))]
 
     def open_orders(self, *, account: SupportsIndex) -> list[Order[Value]]:
-        """Return an account's open orders, also its stops and hidden ones, the oldest first."""
+        """Return an account's open orders, including stops and hidden orders, oldest first."""
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
         calls = self.__calls
         with calls.lock:
             return [*map(calls.decoder.open_order, calls.engine.open_orders(account))]
 
     def uncrossing(self) -> Uncrossing[Value] | None:
-        """Return what an auction would trade if it ended now, or None if nothing would."""
+        """Return what an auction would trade if it ended now, or None if no orders cross."""
         calls = self.__calls
         with calls.lock:
             result = calls.engine.auction_result(INSTRUMENT)
@@ -457,10 +468,10 @@ class OrderBook(_Generic[Value]):
     # --- copies ----------------------------------------------------------------------------
 
     def copy(self, *, reports: bool | None = None) -> Self:
-        """Return an independent book with the same orders, rules, time, next ids and untaken reports.
+        """Return an independent book with the same orders, rules, time, id counters and pending reports.
 
-        ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are copied deeply.
-        Callbacks, sentinels and what cannot be copied, such as a file or a lock, are shared.
+        ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are deep-copied.
+        Callbacks, sentinels and objects that cannot be copied, such as files and locks, are shared with the original.
         """
         twin = type(self).__new__(type(self))
         _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
@@ -483,8 +494,8 @@ class OrderBook(_Generic[Value]):
 
     @property
     def __deepcopy__(self) -> Callable[[dict[int, Any]], Self]:  # noqa: PLE0302
-        # If this attribute is missing, ``copy.deepcopy`` falls back to the pickle protocol, which a subclass can
-        # customize.
+        # This is a property so that it can raise AttributeError for a subclass that customizes pickling.
+        # ``copy.deepcopy`` then falls back to the pickle protocol, and so respects that customization.
         has_own_way = _overrides(type(self), _PICKLE_METHODS) or type(self) in copyreg.dispatch_table
         if has_own_way or hasattr(super(), "__deepcopy__"):
             return super().__deepcopy__  # type: ignore[misc, no-any-return]

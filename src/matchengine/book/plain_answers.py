@@ -30,7 +30,7 @@ class Decoder:
         self.quantities = quantities.results(floats=floats)
 
     def client_id(self, account: int, number: int) -> int | str | None:
-        """The id that the caller has given an order, if any."""
+        """The client order id as the caller supplied it, or None if the order has none."""
         return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
 
     def unknown_order(self) -> Order[Any]:

@@ -36,7 +36,7 @@ _CANCEL: Final = CommandRecord(CommandType.CANCEL)
 
 
 class PlainCalls(Generic[Value]):
-    """The engine of one book, with its lock.  The methods of ``OrderBook`` say what the calls do."""
+    """The engine of one book, with its lock.  The calls are documented in ``OrderBook``."""
 
     def __init__(
         self,
@@ -189,7 +189,7 @@ class PlainCalls(Generic[Value]):
     # --- the engine, for a caller that holds the lock --------------------------------------
 
     def find(self, order: object, order_id: object, cl_ord_id: object, account: object) -> OpenOrder | None:
-        """The open order that a call names, if any."""
+        """The open order that a call's arguments identify, or None."""
         if (order is None) + (order_id is None) + (cl_ord_id is None) != 2:
             raise TypeError("order: name it in one way, by an Order, by order_id= or by cl_ord_id=")
         if isinstance(order, Order):
@@ -220,7 +220,7 @@ class PlainCalls(Generic[Value]):
         return order
 
     def execute(self, records: bytes, text: bytes, /) -> bytes:
-        """Execute one command's records, and return the response.  ``text`` is its client id's record, or empty."""
+        """Execute one command's records, and return the response.  ``text`` registers a string client id, if any."""
         return self.engine.execute(pack_batch(records, KIND_TEXT_ORDERS if text else KIND_ORDERS) + text, self.time)
 
     def read_order(self, answer: bytes, /) -> Order[Value]:
@@ -232,7 +232,7 @@ class PlainCalls(Generic[Value]):
         cast("Reporter", self.reporter).add(answer, time)
 
     def trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
-        """Report a response that concerns no single order, and return its trades."""
+        """Return the trades in a response that concerns no single order, and pass it to the reporter, if any."""
         if self.reporter:
             self.reporter.add(answer, self.time)
         return self.read_order(answer).trades if len(answer) > ANSWER_HEADER_BYTES else ()

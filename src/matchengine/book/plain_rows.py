@@ -19,7 +19,7 @@ from matchengine.exchange.layout import KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
 
-#: The field ``command`` of ``layout.REPORT``, and its offset.
+#: The format and the offset of the ``command`` field in ``layout.REPORT``: the command's position in its batch.
 _POSITION: Final = Struct("<I")
 _POSITION_AT: Final = 4
 
@@ -86,7 +86,10 @@ class RowRunner:
         return reports
 
     def _end_of_group(self, start: int, end: int) -> int:
-        """The end of the run of rows with no timed event between them, which share a batch to save its overhead."""
+        """The end of the group of rows from ``start`` that can run as one batch, which saves overhead.
+
+        No timed event may fall due between the rows of a group.
+        """
         if self._writer is not None or self._attributes is not None:
             return start + 1
         now = self._times[start]
@@ -111,6 +114,6 @@ class RowRunner:
 
 
 def _nearest_float(count: int, scale: Scale) -> float:
-    # A division of two integers rounds only once.
+    # Dividing two integers rounds only once, and so gives the nearest float.
     nearest: float = count * scale.units / 10**scale.decimals
     return nearest

@@ -25,15 +25,15 @@ else:
 
 
 def _text(value: object) -> str:
-    """Format a price or a quantity with its own digits, and without an exponent."""
+    """Format a price or a quantity with the digits that ``str`` shows, but never with an exponent."""
     return f"{Decimal(str(value)):f}"
 
 
 class Trade(NamedTuple, Generic[Value]):
     """A trade between an incoming order, the taker, and a resting order, the maker.  ``time`` is the book's time.
 
-    An auction has no taker, so ``taker_side`` is None, and the buyer stands in the taker's place.  Read the fields by
-    their names, because later versions may add some.
+    An auction has no taker, so ``taker_side`` is None, and the taker fields describe the buyer.  Access the fields by
+    name, because later versions may add more.
     """
 
     trade_id: int
@@ -50,12 +50,12 @@ class Trade(NamedTuple, Generic[Value]):
 
     @property
     def buyer(self) -> int:
-        """The account that has bought."""
+        """The buyer's account."""
         return self.maker_account if self.taker_side == SELL else self.taker_account
 
     @property
     def seller(self) -> int:
-        """The account that has sold."""
+        """The seller's account."""
         return self.taker_account if self.taker_side == SELL else self.maker_account
 
     def __repr__(self) -> str:
@@ -65,11 +65,12 @@ class Trade(NamedTuple, Generic[Value]):
 
 
 class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
-    """An order's state at the end of a call, and all trades of that call, also those of the stops that it triggered.
+    """An order's state at the end of a call, with all trades of that call, including the trades of triggered stops.
 
-    The status ``rejected`` means that the call has changed nothing.  ``reason`` says why, or why the book has ended the
-    order, as in ``IOC_REMAINDER``.  An order that was rejected or not found has the ``order_id`` 0.  A market order has
-    no ``price``, and only an untriggered stop has a ``stop_price``.
+    The status ``rejected`` means that the call changed nothing.  ``reason`` says why the call was rejected, or why the
+    book ended or reduced the order, as in ``IOC_REMAINDER``.  ``order_id`` is 0 if a new order was rejected, or if the
+    order was not found.  ``price`` is None for a market order, and for a floating peg without a limit.  Only an
+    untriggered stop has a ``stop_price``.
     """
 
     order_id: int
@@ -123,7 +124,7 @@ class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
 
 
 class PriceLevel(NamedTuple, Generic[Value]):
-    """The displayed ``quantity`` at a price, and the number of its ``orders``."""
+    """The displayed ``quantity`` and the number of ``orders`` at one price."""
 
     side: int
     price: Value
@@ -142,7 +143,7 @@ class Depth(NamedTuple, Generic[Value]):
 
     @property
     def ladder(self) -> list[PriceLevel[Value]]:
-        """The asks and then the bids, each from the highest price down: the rows for a data frame."""
+        """The asks and then the bids, each from the highest price down, ready to use as the rows of a data frame."""
         return [*reversed(self.asks), *self.bids]
 
     def __repr__(self) -> str:
@@ -156,7 +157,7 @@ class Depth(NamedTuple, Generic[Value]):
 
 
 class Uncrossing(msgspec.Struct, Generic[Value], frozen=True):
-    """What an auction would trade now.  At that price, ``surplus`` would be left over on the ``surplus_side``."""
+    """The price and quantity that an auction would trade now.  ``surplus`` would stay unfilled on ``surplus_side``."""
 
     price: Value
     quantity: Value
@@ -170,8 +171,9 @@ class Replay(msgspec.Struct, frozen=True, eq=False):
     ``trades`` has a NumPy array for each attribute of :class:`Trade`, and the ``row`` that caused the trade.  Its
     ``price`` and ``quantity`` are the nearest floats, and ``ticks`` and ``lots`` the exact numbers.  A side that is
     None becomes 0, and so does a client id that is None or a string.  If the table has string ids, however, all client
-    ids are strings, and None becomes "".  If the table has the column ``message``, so do the trades.  A trade caused by
-    the final advance of the clock to ``until`` has the number of the next row, and no message.
+    ids are strings, and None becomes "".  If the table has the column ``message``, so do the trades.  If the final
+    advance of the clock to ``until`` causes a trade, its ``row`` is one past the last executed row, and its message is
+    None.
 
     ``order_ids`` has the id of each row's new order, or 0.  ``rejections`` has the reason for each row that was
     rejected.  Rows count from 0 in each replay, whatever index the table has.
@@ -188,14 +190,14 @@ class Replay(msgspec.Struct, frozen=True, eq=False):
     messages: Any = None
     #: How many recorded executions the matching could not explain: the sum of the table's column ``unexplained``.
     unexplained: int = 0
-    #: With ``until``, the later rows, to pass to the next replay.  ``len`` counts them.
+    #: With ``until``, the rows that were not executed, to pass to the next replay.  ``len(rest)`` is their number.
     rest: Any = None
 
     def depth_by_message(self) -> dict[str, Any]:
         """Return ``depth`` after the last row of each message, and the arrays ``message`` and ``time``.
 
-        A message without a row, which has not changed the book, is left out.  Raises ValueError if the replay had no
-        ``levels``, or the table no column ``message``.
+        A recorded message that did not change the book has no row, and so is left out.  Raises ValueError if the
+        replay had no ``levels``, or if the table had no ``message`` column.
         """
         if self.depth is None or self.messages is None:
             raise ValueError("depth_by_message: it needs a replay with levels=, of a table with the column message")

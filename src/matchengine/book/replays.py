@@ -44,7 +44,7 @@ _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 
 
 class Replayer:
-    """Replays on the engine of a book, whose lock the caller holds."""
+    """Replays a table on a book's engine.  The caller holds the book's lock."""
 
     def __init__(self, calls: PlainCalls[Any]) -> None:
         self._calls = calls
@@ -125,7 +125,7 @@ class Replayer:
     def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytearray:
         reports = bytearray()
         for row, time in enumerate(rows.times[start:end].tolist(), start):
-            # The reporter must see what falls due before the engine executes the command.
+            # Advance the clock first: the reporter must see the timed events before the engine executes the command.
             reports += self._advance_to(runner, time, row)
             answer = runner.run(row, row + 1)
             reports += answer
@@ -137,10 +137,13 @@ class Replayer:
         return reports
 
     def _named(self, commands: Array) -> Array:
-        """The commands, with an id for each new order that lacks one.  Ids go into a copy: books may share the rows."""
+        """The commands, with a client id for each new order that lacks one.
+
+        The ids are written to a copy, because several books may replay the same rows.
+        """
         is_unnamed = (commands["type"] == CommandType.NEW.value) & (commands["cl_ord_id"] == 0)
         if count := int(is_unnamed.sum()):
-            # NumPy would copy records field by field, which is several times as slow.
+            # Copy raw bytes: NumPy would copy the records field by field, which is several times slower.
             commands = commands.view(np.uint8).copy().view(commands.dtype)
             first_name = np.uint64(self._calls.last_unnamed + 1)
             commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
@@ -168,7 +171,7 @@ class _Outcomes:
         self.rejections: dict[int, str] = {}
         self._fills = bytearray()
         self._decoder = decoder
-        #: The client id of each fill, if the table has texts.
+        #: The client id of each fill, if the table has string ids.
         self._texts: list[str] | None = None if rows.texts is None else []
 
     def add(self, packed: bytearray) -> None:

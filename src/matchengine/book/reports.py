@@ -36,9 +36,10 @@ class Reporter:
         self._trailing: set[int] = set()
 
     def add(self, answer: bytes, time: int, command: CommandRecord | None = None) -> None:
-        """Report the response to one command, or the joined notices of one advance of the clock, which may be empty.
+        """Turn the response to one command, or the concatenated notices of one clock advance, into reports.
 
-        ``command`` supplies the stop price, which the engine no longer has if the stop was triggered at once.
+        ``answer`` may be empty.  ``command`` supplies the stop price, which the engine no longer has if the stop was
+        triggered at once.
         """
         given = command.attributes if command else None
         stop = given.stop_price if given and not given.trail else 0
@@ -116,13 +117,14 @@ class Reporter:
     def state(self) -> dict[str, Any]:
         """The state for a pickle, with reports as tuples.
 
-        An older version that lacks ``Report`` then gets as far as the format check, which has the clearer error.
+        With ``Report`` objects, an older version would fail to find that class while unpickling.  With tuples, it
+        reaches the format check, which gives a clearer error.
         """
         reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self.untaken]
         return {"reports": reports, "stops": [*self.stops]}
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue from a :meth:`state`."""
+        """Restore the reporter from the result of :meth:`state`."""
         self.untaken = [Report(*fields) for fields in state["reports"]]
         for order_id in state["stops"]:
             self._note_stop(order_id)

@@ -1,4 +1,4 @@
-"""Chooses between the compiled loops over the rows of a table and the plain ones."""
+"""Chooses between the compiled and the plain Python version of a replay's inner loops."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ def record_type(*groups: tuple[str, str]) -> np.dtype[Any]:
     return np.dtype([(name, kind) for kind, names in groups for name in names.split()])
 
 
-#: ``layout.COMMAND``
+#: ``layout.COMMAND`` as a NumPy dtype.
 _COMMAND: Final = record_type(
     ("u1", "type side how flags"),
     ("<u4", "instrument account invalid"),
@@ -50,7 +50,7 @@ _TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandTyp
 _KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
 _ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
 _DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
-#: Also accepts the words that order files use.
+#: The time-in-force choices of a single call, plus "opening" and "close", which order files use.
 _TIMES_IN_FORCE: Final = arguments.TIMES_IN_FORCE | {
     "opening": arguments.TIMES_IN_FORCE["at-the-opening"],
     "close": arguments.TIMES_IN_FORCE["at-the-close"],
@@ -68,8 +68,8 @@ class Rows(msgspec.Struct, frozen=True, eq=False):
     steps: tuple[int, int, int, int]
     commands: Any
     times: Any
-    #: For each row, as bytes: the attribute record that precedes its command, and the record of its string client id.
-    #: These and the following arrays are None if the table has no such data.
+    #: For each row, ``attributes`` holds the packed attribute record that precedes its command, and ``texts`` the
+    #: packed record of its string client id.  Each of these four arrays is None if the table has no such data.
     attributes: Any
     texts: Any
     messages: Any
@@ -93,7 +93,7 @@ def steps_of(prices: Scale, quantities: Scale) -> tuple[int, int, int, int]:
 
 
 def parse_rows(table: Table, prices: Scale, quantities: Scale, now: int) -> Rows:
-    """The rows for a book whose time is ``now``.  A new order without an id has the ``cl_ord_id`` 0."""
+    """Validate and convert a table for a book whose time is ``now``.  A new order without an id has ``cl_ord_id`` 0."""
     every_row = np.ones(table.length, bool)
     actions = _actions(table)
     commands = _plain_commands(table, actions, prices, quantities)
@@ -198,7 +198,7 @@ def _further_terms(table: Table, actions: Array) -> dict[int, dict[str, Any]]:
         is_set = ((actions <= _MARKET) | is_replace) & ~column.is_empty
         if name in ("post_only", "take_profit", "floating"):
             values = column.flags(is_set)
-            # False is the default, except that a replace keeps post_only by default.
+            # False is the same as an empty cell, except in a replace, where post_only=False turns the flag off.
             is_set &= values | (is_replace & (name == "post_only"))
         elif name in ("self_trade", "peg"):
             values = column.choices(arguments.PEGS if name == "peg" else arguments.SELF_TRADES, is_set)

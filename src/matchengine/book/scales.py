@@ -3,8 +3,8 @@
 The engine counts in integers, but callers pass floats such as 0.1 + 0.2, which are not exact multiples of a tick.  A
 step is one tick or one lot.
 
-Rules of this file.  Only the representation error of binary floats is rounded away.  No result depends on the decimal
-context.  ``fast_numbers.pyx`` gives the same results.
+Rules of this file.  Only floats are rounded to a step, and only by as much as floating-point error explains.  No result
+depends on the decimal context.  ``fast_numbers.pyx`` gives the same results.
 """
 
 from __future__ import annotations
@@ -21,16 +21,17 @@ from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.types import MAX_INT64
 
-#: An ``int``, ``str``, ``Decimal`` or ``float``, or a scalar of NumPy.
+#: An ``int``, ``str``, ``Decimal`` or ``float``, or a NumPy scalar.
 Number: TypeAlias = str | SupportsFloat
 
-#: The fraction of a step by which a float may miss a multiple.  Sums and differences of prices err by far less.
+#: How far, in steps, a float may be from a multiple.  The rounding error in a sum of prices is far smaller.
 FLOAT_SLACK: Final = 1e-6
-#: A float whose own precision is coarser than this fraction of a step is read as the decimal that it prints as.
+#: The largest tolerance, in steps.  A float so imprecise that it needs more is read as the decimal that it prints as.
 MAX_FLOAT_SLACK: Final = 0.01
 #: A decimal context in which multiplication never rounds.
 EXACT: Final = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, traps=[])
-#: The size of a scale's cache, which all books with that step share.  Sharing equal values among records saves memory.
+#: The maximum number of converted values in each cache of a scale.  Books with the same step share these caches.
+#: Caching also saves memory, because records with equal prices or quantities then share one object.
 _REMEMBERED: Final = 4096
 
 _Key = TypeVar("_Key")
@@ -60,7 +61,7 @@ class Scale:
         self.float_step: float = units / 10**decimals
         self._units_in_one: int = 10**decimals
         self.values: dict[int, Decimal] = _Table(partial(EXACT.multiply, EXACT.scaleb(units, -decimals)))
-        # A division of two integers rounds only once.
+        # Dividing two integers rounds only once, and so gives the nearest float.
         self.floats: dict[int, float] = _Table(lambda count: count * units / 10**decimals)
 
     def results(self, *, floats: bool) -> dict[int, Any]:
@@ -68,7 +69,7 @@ class Scale:
         return self.floats if floats else self.values
 
     def count(self, field: str, value: Number, lowest: int = 1, highest: int = MAX_INT64) -> int:
-        """The number of steps in a value; raises TypeError or ValueError with the field, the value and the rule."""
+        """The whole number of steps in a value.  TypeError or ValueError says why ``field`` is invalid."""
         steps = self.steps_in(field, value)
         if not lowest <= steps <= highest:
             raise ValueError(f"{field}: {shown(value)} is not from {self.values[lowest]:f} to {self.values[highest]:f}")
@@ -77,7 +78,7 @@ class Scale:
         return steps.numerator
 
     def steps_in(self, field: str, value: Number) -> Fraction | int:
-        """The number of steps in any finite value, which may be a fraction or out of range, unlike in :meth:`count`."""
+        """The number of steps in a finite value.  Unlike in :meth:`count`, it may be fractional or out of range."""
         if epsilon := _epsilon_of(value):
             steps = float(value) / self.float_step
             if abs(steps) <= MAX_INT64 and is_near(steps, whole := round(steps), epsilon):
@@ -135,7 +136,7 @@ def _exact(field: str, value: object) -> Decimal:
         exact = Decimal("NaN")
     if not exact.is_finite():
         raise ValueError(f"{field}: {shown(value)} is not a finite decimal number, such as 99.95")
-    # Otherwise "1e999999999" would take hours.
+    # Without this limit, converting "1e999999999" to an integer would take hours.
     _, digits, exponent = exact.as_tuple()
     if max(len(digits), abs(int(exponent))) > MAX_TEXT:
         raise ValueError(f"{field}: {shown(value)} has more than {MAX_TEXT} digits")

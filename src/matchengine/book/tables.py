@@ -3,7 +3,7 @@
 If a misspelt or unsupported column were silently dropped, the replay would not execute the orders that were meant.
 
 Rules of this file.  A column that might change the meaning of a row is either read or refused, unless the caller lists
-it in ``ignore``.  Column names are matched in the same way as the headers of a CSV file.
+it in ``ignore``.  As with the headers of a CSV file, case, spaces and punctuation in column names do not matter.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ _NAMES: Final = (
     *("symbol", "message", "unexplained"),
 )
 _NAMES_BY_KEY: Final = {column_key(name): name for name in _NAMES}
-#: Likely misnamings of a column.  If the table lacks the column, an unknown name that matches is an error.
+#: Patterns for likely wrong names of three columns.  If the table lacks one of these columns, an unknown column that
+#: matches its pattern is an error.
 _NEAR_MISSES: Final = {
     "time": re.compile(r"time|date|stamp|^ts(event|recv)?$"),
     "cl_ord_id": re.compile(r"orderid|^o?id$"),
@@ -101,7 +102,7 @@ def _columns_of(table: Any) -> list[tuple[str, Any]]:
     if repeated := [label for label in labels if labels.count(label) > 1]:
         raise ValueError(f"{repeated[0]}: the table has this column twice; give it once")
     columns = [(str(label), table[label]) for label in labels]
-    # A frame of pandas may keep its times or ids in the index.
+    # A pandas DataFrame may keep its times or ids in the index.
     index: Any = getattr(table, "index", None)
     for level, label in enumerate(getattr(index, "names", ())):
         cells = index.get_level_values(level)
