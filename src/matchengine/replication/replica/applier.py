@@ -45,12 +45,12 @@ OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
 T = TypeVar("T")
 
 _NOT_COMMANDS: Final = b""
-#: A batch of entries ends once its answers total this many bytes, which takes milliseconds.  Without a bound on the
-#: batch, every entry in it could do a full step's work.
+#: An interruptible machine yields the node's thread once the answers to a batch of entries total this many bytes, which
+#: take milliseconds to produce.  Without this budget, every entry in the batch could do a full step's work.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
-#: Each byte of a decompressed command counts as this many answer bytes, because the core's limit on a batch sees only
-#: the compressed size.  The weight allows 14 full batches of orders.  With 5, bundles and appends become so small that
-#: throughput falls by a tenth.
+#: Each byte of a decompressed command is charged to ``_ANSWER_BYTES`` as this many bytes, because the core limits a
+#: batch only by its compressed size.  That budget then covers 14 commands that are full of orders.  If it covered only
+#: 5, stream bundles and appends would be so small that throughput would fall by a tenth.
 _EXPANDED_WEIGHT: Final = 4
 
 
@@ -75,9 +75,9 @@ class Applier:
     ``on_applied(entries, results, index)`` is called after each batch, and with no entries after each restore.
     ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
 
-    If ``on_due`` is given, the owner starts the snapshots: ``on_due()`` is called once whenever the policy calls for
-    one.  ``on_captured()`` is called when the state has been copied for a snapshot, or found unstorable, so that
-    applying can resume.  ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
+    If ``on_due`` is given, the owner starts the snapshots: ``on_due()`` is called once each time that a snapshot
+    becomes due.  ``on_captured()`` is called when the state has been copied for a snapshot, or found unstorable, so
+    that applying can resume.  ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
     ``may_snapshot`` can postpone a snapshot that is due; see :class:`contracts.backend.Listener`.
 
     Without a ``timer``, steps are limited only by their amount of work, not by time.
@@ -120,7 +120,7 @@ class Applier:
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
-        #: Set between the end of a long command and the next call of :meth:`go_on`.
+        #: Set when a long command has ended or a batch has used up its budget, until the next call of :meth:`go_on`.
         self._pausing = False
         self._more_asked = False
         self._queries: deque[_Query] = deque()
@@ -476,7 +476,7 @@ class Applier:
             self._on_snapshot(written)
         elif isinstance(written.error, UnstorableStateError):
             self._note_fault(str(written.error))
-        elif not isinstance(written.error, RefusedError):  # a refusal by the snapshot store is not an error
+        elif not isinstance(written.error, RefusedError):  # a refusal by the store does not stop the node
             self._on_error(written.error)
             return
         outcome = written if isinstance(written, Failure) else Outcome(written.index)
@@ -493,7 +493,7 @@ class Applier:
     # --- restoring -------------------------------------------------------------------------
 
     def restore(self, meta: SnapshotMeta) -> None:
-        """Replace the state by a durable snapshot; it contains all waiting entries, which are dropped."""
+        """Replace the state with a durable snapshot.  Queued entries are dropped, because the snapshot covers them."""
         self._queue.clear()
         self._begun = None
         while self._queries:
@@ -537,7 +537,7 @@ class Applier:
         self._note_fault("")
 
     def _answer_asked(self, meta: SnapshotMeta) -> None:
-        """Answer pending snapshot requests with the restored snapshot, which is durable and newer than they are."""
+        """Answer pending snapshot requests with the restored snapshot, which is durable and has the current state."""
         asked, self._asked = self._asked, []
         for done in asked:
             done(Outcome(meta.index))
@@ -564,10 +564,10 @@ def freeze(
 ) -> Callable[[], SnapshotMeta]:
     """Capture the state, and return a function that writes the keeper's files and then the snapshot.
 
-    Entries may be applied while that function runs.
+    Entries may be applied while that function runs.  For ``committed``, see :meth:`contracts.keeper.Keeper.seal`.
     """
     chunks: Iterator[bytes] | None = machine.snapshot()
-    if chunks is None:  # from a machine without type checks
+    if chunks is None:  # possible if the user's code is not type-checked
         raise TypeError("snapshot: the state machine returned None")
     job = keeper_of(machine).seal(meta.index, committed)
 
@@ -616,7 +616,7 @@ class WaitingReads:
         heappush(self._waiting, (index, next(self._numbers), done))
 
     def release(self, applied: Index) -> None:
-        """Answer the reads for indexes up to ``applied``, with ``applied``."""
+        """Complete the reads that wait for an index up to ``applied``; each gets ``applied`` as its outcome."""
         while self._waiting and self._waiting[0][0] <= applied:
             heappop(self._waiting)[2](Outcome(applied))
 
@@ -631,7 +631,8 @@ class WaitingReads:
 # Page faults on fresh memory take several times as long as copying into it.  A node's allocator keeps freed memory for
 # the thread that used it (see ``keep_freed_memory``), so the worker can take the faults before a snapshot's pause.
 
-#: Smaller snapshots are not worth a warm-up: their page faults take only a few milliseconds.
+#: The warm-up allocates memory in pieces of this size.  A smaller snapshot gets no warm-up, because its page faults
+#: take only a few milliseconds.
 PIECE_BYTES: Final = 4 * 1024 * 1024
 #: The allocator keeps less than 64 MiB of freed memory, so further pieces would be wasted.
 _MAX_PIECES: Final = 15

@@ -22,14 +22,17 @@ MAX_OFFSET_NS: Final = 1_000_000_000
 
 
 class ClockReading(msgspec.Struct, frozen=True):
-    """A voter's wall clock read ``time_ns`` between ``asked_ns`` and ``answered_ns`` on our monotonic clock."""
+    """A voter's wall-clock time ``time_ns``, read between ``asked_ns`` and ``answered_ns`` on our monotonic clock."""
 
     time_ns: int
     asked_ns: int
     answered_ns: int
 
     def base_near(self, own_base_ns: int) -> int:
-        """The possible base that is nearest to this node's, so that a slow response cannot make a clock look wrong."""
+        """The base of the voter's clock, which the reading determines only to within the round trip.
+
+        Returns the possible value nearest to ``own_base_ns``, so that a slow response cannot make a clock look wrong.
+        """
         return min(max(own_base_ns, self.time_ns - self.answered_ns), self.time_ns - self.asked_ns)
 
 
@@ -62,8 +65,9 @@ def compare_clocks(
     if own_id in voters:
         known[own_id] = own_base_ns
     bases = sorted(known.values()) or [own_base_ns]
-    # An even number of clocks has two medians; take the one nearer to the log's time.  That time is in the past, so a
-    # clock that is ahead never wins.  It is also the same on all nodes, so they do not hand leadership back and forth.
+    # An even number of clocks has two medians; take the one nearer to the log's time.  That time is normally in the
+    # past, so a clock that is ahead loses to a correct one.  It is also the same on all nodes, so they choose the same
+    # clock and do not hand leadership back and forth.
     medians = bases[(len(bases) - 1) // 2], bases[len(bases) // 2]
     base_ns = min(medians, key=lambda median: abs(median - log_base_ns))
     right = [voter for voter, base in known.items() if not is_wrong(base - base_ns)]

@@ -45,15 +45,18 @@ class ReplyHandler(Protocol):
         ...
 
     def unanswered(self, *, too_old: bool = False) -> None:
-        """The call failed or timed out; ``too_old``: the peer does not know this kind of request."""
+        """The call failed or timed out.  ``too_old`` means that the peer does not know this kind of request."""
         ...
 
 
 class Network(Protocol):
-    """Calls peers.  Requests to the same peer are sent in the order of the calls."""
+    """Sends requests to peers.
+
+    AppendEntries to the same peer are sent in the order of the calls.  Heartbeats and other requests may overtake them.
+    """
 
     def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:
-        """Send ``request`` to ``to``, with a deadline; the snapshot itself follows an InstallSnapshot."""
+        """Send ``request`` to ``to``, with a deadline.  For an InstallSnapshot, also send the snapshot's data."""
         ...
 
 
@@ -79,7 +82,7 @@ class InboundCall(Protocol):
         ...
 
     def receive_snapshot(self, meta: SnapshotMeta, done: Callable[[str], None]) -> None:
-        """Store the snapshot that follows the request; ``done("")`` when it is durable, else ``done(text)``."""
+        """Store the snapshot that follows the request; ``done("")`` when it is durable, else ``done(error_text)``."""
         ...
 
 

@@ -17,7 +17,7 @@ from matchengine.replication.raft.types import Configuration, Entry, EntryType, 
 from matchengine.replication.replica.applier import freeze
 
 _BATCH: Final = 1024
-#: Index of the first configuration of a new cluster.
+#: The snapshot records the forced configuration at this index, where a new cluster has its first configuration.
 _CONFIGURATION_INDEX: Final = 1
 
 
@@ -33,7 +33,7 @@ def last_position(restored: Restored) -> tuple[Index, Term]:
 def recover(
     restored: Restored, configuration: Configuration, machine: StateMachine, snapshots: SnapshotStore
 ) -> SnapshotMeta:
-    """Write the snapshot that makes ``configuration`` the committed one, after all entries of ``restored``.
+    """Apply all entries of ``restored``, and write a snapshot that has ``configuration`` as the committed one.
 
     The caller then drops the log; after a crash before that, the call is safe to repeat.  ``machine`` must be new, and
     ends up with the snapshot's state.  Raises ValueError if there is nothing to recover.

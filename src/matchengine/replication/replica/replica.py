@@ -88,10 +88,10 @@ class _Delivery:
 class Replica:
     """Runs one server.
 
-    ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the log, about
-    elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets each
-    change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`, and for ``timer``
-    see :class:`Applier`.
+    ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the operator's log,
+    about elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets
+    each change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`, and for
+    ``timer`` see :class:`Applier`.
     """
 
     def __init__(
@@ -116,7 +116,7 @@ class Replica:
         timer: StepTimer | None = None,
     ) -> None:
         self._raft = Raft(config, restored, rng)
-        #: The state of the core, for checkers to read after each step.
+        #: The core's state, for observers such as the simulator's invariant checks.  They must not change it.
         self.core = self._raft.core
         self._disk = disk
         self._network = network
@@ -203,7 +203,7 @@ class Replica:
         return self._stopped is None and (self._applier.has_more or self._raft.has_ready())
 
     def stop(self, error: Exception) -> None:
-        """Stop, and fail everything that waits."""
+        """Stop, and fail all pending proposals, reads and calls from peers."""
         if self._stopped is not None:
             return
         self._stopped = error
@@ -319,7 +319,7 @@ class Replica:
             self._applier.take_snapshot(self._wanted_snapshot_ended)
 
     def _wanted_snapshot_ended(self, outcome: Outcome | Failure) -> None:
-        """Tell the core if the state is unstorable.  After any other failure, it simply asks again later."""
+        """Tell the core if the state cannot be stored.  After any other failure, the core asks again later."""
         if isinstance(outcome, Failure) and isinstance(outcome.error, UnstorableStateError):
             self.step(SnapshotFailed())
 

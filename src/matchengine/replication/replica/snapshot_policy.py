@@ -16,11 +16,13 @@ from matchengine.replication.raft.types import ServerId
 _LOG_PER_SNAPSHOT: Final = 2
 #: The log is also held in memory, so its size threshold never exceeds this multiple of ``SnapshotPolicy.bytes``.
 _MAX_GROWTH: Final = 4
-#: A snapshot that pauses a node for this time delays clients more than a change of the leader does.
+#: A snapshot counts as *long* if it pauses the node for at least this time.  Such a pause delays clients more than a
+#: change of leader does.
 LONG_PAUSE_S: Final = 0.2
 #: Under the default policy, long snapshots are this many entries apart for each second that they pause the node.
 _ENTRIES_PER_PAUSE_S: Final = 160_000
-#: The maximum number of entries between long snapshots: they are held in memory, and a restart has to replay them.
+#: Under the default policy, long snapshots are at most this many entries apart, because those entries are held in
+#: memory, and a restart has to replay them.
 _MAX_ENTRIES: Final = 256 * 1024
 
 
@@ -28,8 +30,9 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
     """A snapshot is due after ``entries`` applied entries or ``bytes`` applied bytes, whichever comes first.
 
     ``entries`` is HashiCorp Raft's SnapshotThreshold.  ``bytes`` bounds disk usage, memory and restart time when
-    entries are large; for a large state it rises to twice the last snapshot's size, but at most fourfold.
-    ``head_start`` is the fraction of both thresholds, below 1, that counts as applied after a start or a restore.
+    entries are large; for a large state, this threshold rises to twice the last snapshot's size, but to at most four
+    times ``bytes``.  ``head_start`` is the fraction of both thresholds, below 1, that counts as applied after a start
+    or a restore.
 
     A node that is given no policy takes long snapshots less often (``docs/reference/machines.md``, Long snapshots).
     """
@@ -62,7 +65,7 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, head_start=zlib.crc32(server_id.encode()) / 2**33)
 
 
-#: Compared by identity: only the default is stretched for long snapshots, never a user's policy with equal values.
+#: Compared by identity: :func:`stretched_policy` replaces only this object, never a user's policy with equal values.
 DEFAULT_POLICY: Final = SnapshotPolicy()
 
 

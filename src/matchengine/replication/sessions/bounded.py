@@ -1,9 +1,9 @@
 """The session rules of library level 1.
 
 At level 0, one client can use up all sessions or all memory for answers, and a wrong clock can expire every session.
-From level 1 on, the leader chooses session ids, the number of sessions per client name is limited, and expiry does not
-depend on entry timestamps.  A session is evicted to make room for others only if it holds more than its allowance.  The
-table remembers which sessions have ended, and why.
+From level 1 on, the leader draws random session ids, the number of sessions per client name is limited, and expiry does
+not depend on entry timestamps.  A session is evicted to make room for others only if it holds more than its allowance.
+The table remembers which sessions have ended, and why.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _STATUS = {
 
 
 class Ending(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A session that was ended by the entry at ``index``; ``answer_bytes`` is what it held then."""
+    """A session that was ended by the entry at ``index``; ``answer_bytes`` is the size of its cached answers then."""
 
     id: int
     number: int

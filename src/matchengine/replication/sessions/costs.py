@@ -15,7 +15,7 @@ MIN_WINDOW: Final = 64
 #: Above MIN_WINDOW, a window holds at most this much execution time, because other clients queue behind it.
 _WINDOW_S: Final = 0.025
 _UNKNOWN_COST_S: Final = _WINDOW_S / MIN_WINDOW
-#: Keeps the window finite.
+#: A lower bound on the cost of a command, which keeps the window finite.
 _MIN_COST_S: Final = 1e-6
 #: The weight of the newest sample in the moving average: one cheap command says little about the next thousand.
 _WEIGHT: Final = 1 / 32

@@ -5,10 +5,10 @@ payload begins as follows, ahead of any idempotency key::
 
     i64 the deadline, in nanoseconds since the epoch
 
-Rules of this file.  A command is late if its entry's timestamp is after its deadline.  The entry's own timestamp is
-used, not the session table's time, which only a repair sets back: one timestamp from a fast clock would make every
-later command late.  A late command consumes its sequence number, but not its idempotency key.  Deadline and key belong
-to the command, so each command in an entry has its own.
+Rules of this file.  A command is late if its entry's timestamp is after its deadline.  The session table's time is used
+only for an entry without a timestamp.  That time does not go back without a repair, so one timestamp from a fast clock
+would otherwise make every later command late.  A late command consumes its sequence number, but not its idempotency
+key.  Deadline and key belong to the command, so each command in an entry has its own.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Final
 from matchengine.replication.sessions.envelopes import SessionCommand
 from matchengine.replication.sessions.request_table import TABLED, table_of
 
-#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
+#: The bit in ``acknowledged`` that marks a command with a deadline.  No real acknowledgement is this large.
 TIMED: Final = 1 << 62
 _DEADLINE: Final = Struct("<q")
 
@@ -31,7 +31,7 @@ def with_deadline(command: SessionCommand, deadline_ns: int) -> SessionCommand:
 
 
 def earliest_deadline(command: SessionCommand) -> int | None:
-    """The deadline of a command, or the earliest one of its requests; None if it has none."""
+    """The command's deadline, or the earliest deadline in its request table; None if it has neither."""
     if command.acknowledged < TABLED:  # the lowest flag
         return None
     table = table_of(command)

@@ -8,19 +8,21 @@ Answer::
 
     u8 version (1) | u8 status | u16 place | u64 value | payload
 
-``value`` is the new session's id after OPEN, the number of sessions that were closed after EXPIRE, EXPIRE_SESSIONS
-and END_SESSIONS, and after COMMAND the index of the entry that executed it.  ``place`` is the command's position among
-those of that entry, from 0; index and place together order all commands.  It is 0 after everything else.
+In the answer to OPEN, ``value`` is the new session's id.  In the answers to EXPIRE, EXPIRE_SESSIONS and END_SESSIONS,
+it is the number of sessions that were closed.  In the answer to a command, it is the index of the entry that executed
+the command.  ``place`` is the command's position within that entry, from 0; index and place together order all
+commands.  In all other answers, ``place`` is 0.
 
 From library level 1 on, the ``session`` of OPEN is the new session's id, a random number.  The payload of
-EXPIRE_SESSIONS is pairs of u64: a session's id and the index of its last entry.  END_SESSIONS is proposed for an
-operator: its ``sequence`` is the number of a session, or 0, and then its payload is the client name whose sessions end.
-At level 0 both are MALFORMED.  EXPIRE belongs to level 0 and closes nothing from level 1 on.
+EXPIRE_SESSIONS is pairs of u64: a session's id and the index of its last entry.  END_SESSIONS ends sessions at an
+operator's request.  Its ``sequence`` is a session's number, the index of the entry that opened the session.  If that is
+0, the payload is a client name, and all sessions with that name end.  At level 0, both of these kinds are MALFORMED.
+EXPIRE belongs to level 0 and closes nothing from level 1 on.
 
 COMMANDS carries the commands of several sessions, from library level 2 on; see :mod:`sessions.grouped`.
 COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a block of :mod:`util.compression`.
 From library level 4 on, a command of any kind may have an idempotency key; see :mod:`sessions.keyed`.
-REPAIR_TIME, from that level on, sets the time of the sessions back to the entry's stamp.
+REPAIR_TIME, from that level on, sets the session table's time back to the entry's timestamp.
 From library level 6 on, a command of any kind may have a deadline; see :mod:`sessions.deadlines`.
 From that level on, it may instead consist of several requests; see :mod:`sessions.request_table`.
 
@@ -49,7 +51,7 @@ VERSION: Final = 1
 #: The envelope version of RAISE_LEVELS.
 LEVELS_VERSION: Final = 2
 ENVELOPE: Final = Struct("<BBHQQQ")
-#: The largest command of a session.
+#: The size limit of a session's command, so that the command and its envelope fit into one entry.
 MAX_COMMAND_BYTES: Final = MAX_ENTRY_BYTES - ENVELOPE.size
 ANSWER: Final = Struct("<BBHQ")
 #: The two levels in the answer to RAISE_LEVELS and in a snapshot: library, machine.
@@ -99,7 +101,8 @@ class SessionStatus(IntEnum):
     KEY_USED = 15
 
 
-#: An alias for the hot path.  In Python 3.11, looking up an enum member is slow, and finding one by value is slower.
+#: This alias and ``_STATUSES`` are for the hot path.  In Python 3.11, looking up an enum member by name is slow, and
+#: finding one by value is slower.
 SESSION_OK: Final = SessionStatus.OK
 _COMPRESSED_START: Final = bytes((VERSION, EnvelopeKind.COMPRESSED_COMMAND))
 _STATUSES: Final = {status.value: status for status in SessionStatus}
@@ -113,7 +116,11 @@ class LastEntry(NamedTuple):
 
 
 class SessionCommand(msgspec.Struct, frozen=True, gc=False):
-    """One command of a session.  ``acknowledged`` is the highest sequence number whose answer the client received."""
+    """One command of a session.
+
+    The client has received all answers up to the sequence number ``acknowledged``.  In the log, the top three bits of
+    that field are flags; see :mod:`sessions.keyed`, :mod:`sessions.deadlines` and :mod:`sessions.request_table`.
+    """
 
     session_id: int
     sequence: int
@@ -135,7 +142,7 @@ class SessionAnswer(msgspec.Struct, frozen=True, gc=False):
 
 
 def open_envelope(client_name: str = "", session_id: int = 0) -> bytes:
-    """The entry that opens a session; from library level 1 on with this id, which is not 0."""
+    """The entry that opens a session.  From library level 1 on, ``session_id`` becomes its id and must not be 0."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.OPEN, 0, session_id, 0, 0) + client_name.encode()
 
 
@@ -186,7 +193,7 @@ def keep_alive_envelope(session_id: int) -> bytes:
 
 
 def expire_envelope(idle_ns: int) -> bytes:
-    """The entry that ends every session idle for longer than ``idle_ns`` of log time; of library level 0."""
+    """The entry that ends every session idle for longer than ``idle_ns`` of log time, at library level 0 only."""
     return ENVELOPE.pack(VERSION, EnvelopeKind.EXPIRE, 0, 0, idle_ns, 0)
 
 
@@ -212,7 +219,7 @@ def raise_levels_envelope(levels: Levels, identity: int = 0) -> bytes:
 
 
 def decode_answer(answer: Answer) -> SessionAnswer:
-    """Decode an answer; raises ValueError for anything else."""
+    """Decode an answer; raises ValueError if its header is malformed."""
     header = answer if isinstance(answer, bytes) else answer[0]
     try:
         version, status, place, value = ANSWER.unpack_from(header)

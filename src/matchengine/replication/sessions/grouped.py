@@ -13,8 +13,8 @@ The payload of the answer has the size of each command's answer as u64, then the
 command had an entry of its own.
 
 Rules of this file.  The commands are executed in order.  Each is checked against its session only just before it runs,
-because an earlier command may have evicted that session, or may be a duplicate.  The division into steps never affects
-an answer.
+because an earlier command in the entry may have evicted that session, or may have had the same sequence number.  The
+division into steps never affects an answer.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from matchengine.util.answers import Answer, behind, chunks_of, divided, from_ch
 
 #: A command's session, sequence, acknowledgement and size.
 COMMAND_ROW: Final = Struct("<QQQI")
-#: An answer stores its command's position within the entry in 16 bits.
+#: The most commands in one entry, because an answer has only 16 bits for its command's position in the entry.
 MAX_COMMANDS: Final = 2**16
 _SIZE_BYTES: Final = 8
 
@@ -67,7 +67,7 @@ def commands_in(data: bytes) -> list[SessionCommand]:
 
 
 def decode_commands(data: bytes) -> list[SessionCommand] | None:
-    """The commands of an entry of the kind COMMANDS; None if its numbers contradict each other."""
+    """The commands of a COMMANDS entry; None if the entry is malformed."""
     _, _, _, no_session, count, nothing = ENVELOPE.unpack_from(data)
     start = ENVELOPE.size + count * COMMAND_ROW.size
     if no_session or nothing or not 0 < count <= MAX_COMMANDS or len(data) < start:
@@ -116,8 +116,8 @@ _COMMAND_BYTES: Final = 256
 class GroupedExecution:
     """The :class:`~matchengine.replication.contracts.state_machine.Execution` of the entry at ``index``.
 
-    A step ends when its work budget is spent, or when ``is_over()`` is true after a command.  It then calls
-    ``on_step``.
+    A step ends when its work budget is spent, when ``is_over()`` is true after a command, or when a command needs
+    another step.  ``on_step`` is called at the end of every step.
     """
 
     __slots__ = ("_answers", "_begin", "_commands", "_index", "_is_over", "_on_step", "_running")

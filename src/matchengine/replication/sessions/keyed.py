@@ -7,8 +7,8 @@ cannot match up.  A shared key marks them as duplicates.  Such a command sets th
     16 bytes key | i64 when the request was made, in nanoseconds since the epoch
 
 Rules of this file.  Memory is bounded, so keys are evicted, oldest first.  A command with an unknown key is executed
-only if its request was made after every request whose key was evicted.  So a duplicate is never executed, however late
-it comes.
+only if its request was made after every request whose key was evicted.  So a duplicate is not executed, however late it
+comes, provided that no clock was more than :data:`MAX_AHEAD_NS` ahead and the log's time was not set back.
 
 From library level 5 on, a key belongs to the owner of the first command that used it.  Another owner's command with
 that key is executed under its :func:`second_name`.  A command without an owner always gets the key's first answer,
@@ -46,25 +46,26 @@ from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER, 
 from matchengine.replication.sessions.table import SessionLimits
 from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 
-#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
+#: The bit in ``acknowledged`` that marks a command with an idempotency key.  No real acknowledgement is this large.
 KEYED: Final = 1 << 63
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
-#: What a key adds to the size of its command.
+#: The bytes that a key adds to its command.
 KEY_SIZE: Final = _KEY.size
 #: How long a key is kept, unless the memory limit evicts it sooner.  The web gateway accepts a signature for 61 s, and
-#: sends its commands within another 8 s.
+#: sends its commands within another 8 s, so a key outlives every retry of a signed request.
 KEPT_NS: Final = 90 * 10**9
-#: A request's time is capped at this far ahead of the log's time.  Otherwise, evicting one key from a wrong clock would
-#: move ``forgotten_ns`` into the future, and all requests would be refused.
+#: A key's stored request time is at most this far ahead of the log's time.  Otherwise, evicting one key whose time came
+#: from a fast clock would move ``forgotten_ns`` into the future, and all requests would be refused.
 MAX_AHEAD_NS: Final = 10 * 10**9
 #: The memory that a key needs in addition to its answer.
 OVERHEAD_BYTES: Final = 256
-#: The resolution of request times in the index with which the leader counts recent keys.
+#: Cached answers are grouped into spans (:class:`_Span`) by request time, at this resolution, so that the leader can
+#: total the recent keys quickly.
 _SPAN_NS: Final = 10**8
 
 
 class IdempotencyKey(NamedTuple):
-    """A request's unguessable name, KEY_BYTES long, and the time at which the request was made."""
+    """A request's name, KEY_BYTES long, and the time at which the request was made."""
 
     name: bytes
     made_ns: int
@@ -93,8 +94,8 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The answer to the first command with a key, which was executed at the log's time ``executed_ns``."""
 
     name: bytes
-    #: When the request was made.  For a request id, the digits below a millisecond hold a checksum, unless
-    #: :attr:`is_time_capped`.
+    #: When the request was made.  If the key stands for a request id, the digits below a millisecond hold a checksum of
+    #: the command, unless :attr:`is_time_capped` is true.
     made_ns: int
     executed_ns: int
     answer: bytes
@@ -168,7 +169,7 @@ class FirstAnswers:
         return self._spans[-1].position if self._spans else self._end_position
 
     def first_span_since(self, since_ns: int) -> int:
-        """The position of the first span that may have a request from this time or later; the end if none has."""
+        """The position of the first span that may hold a request from ``since_ns`` or later, else the end position."""
         number = bisect_right(self._spans, since_ns, key=attrgetter("end_ns"))
         return self._spans[number].position if number < len(self._spans) else self._end_position
 
@@ -258,13 +259,13 @@ class FirstAnswers:
             self.add(SharedAnswer(table.keys, made_ns, now_ns, whole(answer), table.owners, table.sizes))
             self._forget(now_ns)
             return
-        # Too large to cache whole.  Split it, so that one request's huge answer does not cost the others theirs.
+        # Too large to cache whole.  Split it, so that only the oversized answers are dropped.
         answers = self._divided(answer, parts_of(table.sizes))
         for name, made_ns, owner, own in zip(table.keys, table.made_times, table.owners, answers, strict=True):
             self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own)
 
     def add(self, kept: KeptAnswer) -> None:
-        """Add the newest answer, whose names are unknown."""
+        """Append ``kept`` as the newest answer; no other cached answer may have any of its key names."""
         self.in_order.append(kept)
         self._by_name.update(zip(kept.names, repeat(kept)))
         if not self._spans or kept.made_ns >= self._spans[-1].end_ns:

@@ -88,7 +88,10 @@ from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunk
 
 
 class SessionInfo(msgspec.Struct, frozen=True, gc=False):
-    """An open session; ``number`` is the index of the entry that opened it, ``answers`` how many it holds."""
+    """An open session.
+
+    ``number`` is the index of the entry that opened it, and ``answers`` is the number of its cached answers.
+    """
 
     id: int
     number: int
@@ -116,7 +119,8 @@ class SessionMachine:
         If ``inner`` is only an observer that forwards all commands unchanged, ``wrapped`` is the machine behind it.
         """
         self.inner: Final = inner
-        #: Every call of ``inner`` or ``codec`` must run in this context.
+        #: The program's context variables.  Calls of ``inner`` or ``codec`` that can run a user's code must run in this
+        #: context.
         self.context: Final = context or ProgramContext()
         executing = inner if wrapped is None else wrapped
         #: Reads the commands of a :class:`matchengine.Machine`; None for any other state machine.
@@ -142,7 +146,7 @@ class SessionMachine:
         #: The answers of the commands executed so far in the latest entry.  Replicas compare them to detect divergence.
         self.results: list[Answer] = []
         self._identity = 0
-        #: Called when the cluster has got its identity, on the thread that applies or restores.
+        #: Called when an entry or a snapshot sets the cluster's identity, on the thread that applies or restores it.
         self.on_identity: Callable[[], object] = lambda: None
 
     def time_commands(self, timer: StepTimer, costs: CommandCosts) -> None:
@@ -164,7 +168,7 @@ class SessionMachine:
 
     @property
     def time(self) -> int:
-        """The highest entry timestamp since the last time repair, in ns since the epoch; equal on all replicas."""
+        """The highest entry timestamp since time was last set back, in ns since the epoch; equal on all replicas."""
         return self._table.now
 
     @property
@@ -186,14 +190,14 @@ class SessionMachine:
         return None if session is None else session.name
 
     def window_of(self, session_id: int) -> int:
-        """How many commands a session may have in flight; 0 for any number, if commands are not timed."""
+        """How many commands a session may have in flight; 0, which means no limit, if their costs are not measured."""
         if self._costs is None:
             return 0
         session = self._table.sessions.get(session_id)
         return self._costs.window_of(0 if session is None else session.number)
 
     def count_of(self, identity: str) -> int:
-        """How many open sessions belong to an identity."""
+        """How many open sessions belong to the client with this identity, such as ``trader alice``."""
         return sum(owner_of(session.name) == identity for session in self._table.sessions.values())
 
     def refusal(self, session_id: int, sequence: int, acknowledged: int) -> SessionStatus:
@@ -237,9 +241,10 @@ class SessionMachine:
         return self._first_answers.forgotten_ns
 
     def with_keys_in_use(self, table: RequestTable) -> RequestTable:
-        """The table for the leader to log, in which a request already answered under its second key will get KEY_USED.
+        """The table for the leader to log, in which each key is replaced by its second name if that name is in use.
 
-        Gateways up to 0.7.0 could execute a request under its second key, and leave its first key unused.
+        Gateways up to 0.7.0 could execute a request under its key's second name, and leave the key itself unused.  With
+        the replacement, a retry of that request gets KEY_USED instead of being executed again.
         """
         return msgspec.structs.replace(table, keys=self._first_answers.names_in_use(table))
 
@@ -265,7 +270,7 @@ class SessionMachine:
         return self.levels.library >= SESSION_RULES
 
     def last_entries(self) -> list[LastEntry]:
-        """Every open session with its last entry; empty below library level 1, which does not record it."""
+        """The index of every open session's last entry; empty at library level 0, whose snapshots do not store it."""
         return list(self._table.last_entries()) if isinstance(self._table, BoundedTable) else []
 
     def endings(self, after: int = 0) -> list[Ending]:
@@ -317,7 +322,7 @@ class SessionMachine:
         return self.snapshot_around(self.context.snapshot(self._snapshot_inner))
 
     def _snapshot_inner(self) -> Iterator[bytes]:
-        ALL_READ_REPAIRS.set(self.levels.library >= SNAPSHOT_REPAIRS)  # ends with the context of this call
+        ALL_READ_REPAIRS.set(self.levels.library >= SNAPSHOT_REPAIRS)  # set only in this call's copy of the context
         return self.inner.snapshot()
 
     def snapshot_around(self, inner: Iterator[bytes]) -> Iterator[bytes]:
@@ -342,7 +347,7 @@ class SessionMachine:
         self._identify(reader.identity)
 
     def _restore_inner(self, chunks: Iterable[bytes], levels: Levels) -> None:
-        IS_CHECKED_SNAPSHOT.set(levels.library >= EXACT_MACHINES)  # ends with the context of this call
+        IS_CHECKED_SNAPSHOT.set(levels.library >= EXACT_MACHINES)  # set only in this call's copy of the context
         self.inner.restore(chunks)
 
     def renew_identity(self, index: int, identity: int) -> None:

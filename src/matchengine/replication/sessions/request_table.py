@@ -1,7 +1,8 @@
 """Commands in which a gateway coalesces the requests of several clients; from library level 6 on.
 
-Each request still needs its own deadline and idempotency key, so the command carries them in a table.  It sets the flag
-:data:`TABLED` in its ``acknowledged`` field, so it needs no new kind of envelope.  Its payload is::
+A request consists of some of the command's parts, such as orders.  Each request still needs its own deadline and
+idempotency key, so the command carries them in a table.  The command sets the flag :data:`TABLED` in its
+``acknowledged`` field, so it needs no new kind of envelope.  Its payload is::
 
     u32 size of the table | the table, in MessagePack | one command of the machine, with the parts of all requests
 
@@ -11,8 +12,9 @@ The payload of its answer is::
 
 Rules of this file.  Each request is checked as if it were a separate command with its own key and deadline.  The
 machine gets only the parts of the requests whose status is OK, and is not called if there are none.  A request whose
-key was used gets KEY_USED instead of its first answer, which may be large; the gateway fetches that answer with a
-separate command.  In the usual case, where all requests are new and in time, no Python loop runs over them.
+key was used, or may have been used and evicted, gets KEY_USED instead of its first answer, which may be large; the
+gateway fetches that answer with a separate command.  In the usual case, where all requests are new and in time, no
+Python loop runs over them.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ from matchengine.replication.sessions.table import LAST_STAMP
 from matchengine.util.answers import Answer, behind, chunks_of, from_chunks, head
 from matchengine.util.decoded_types import prepared
 
-#: A flag bit in ``acknowledged``.  No real acknowledgement is this large.
+#: The bit in ``acknowledged`` that marks a command with a request table.  No real acknowledgement is this large.
 TABLED: Final = 1 << 61
 KEY_BYTES: Final = 16
 NO_DEADLINE: Final = LAST_STAMP
@@ -93,7 +95,7 @@ def with_table(command: SessionCommand, table: RequestTable) -> SessionCommand:
 
 
 def table_of(command: SessionCommand) -> RequestTable | None:
-    """The table of a command of :func:`with_table`; None for any other command."""
+    """The table that :func:`with_table` has encoded into the command; None if there is no valid table."""
     has_only_this_flag = TABLED <= command.acknowledged < 2 * TABLED
     if not has_only_this_flag or len(command.payload) < _TABLE_SIZE.size:
         return None
@@ -118,7 +120,7 @@ def _end_of_table(command: SessionCommand) -> int:
 
 
 def all_executed(count: int) -> bytes:
-    """The statuses of this many requests that are all OK."""
+    """The status OK for each of ``count`` requests."""
     return bytes([SessionStatus.OK]) * count
 
 

@@ -49,7 +49,7 @@ class _SessionRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class _BoundedRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A session of library level 1."""
+    """A session in a snapshot, from library level 1 on."""
 
     id: int
     name: str
@@ -99,7 +99,7 @@ class SessionSnapshotReader:
             kind, body = _next_frame(self._reader)
         inner = _inner_chunks(self._reader, (kind, body))
         yield inner
-        deque(inner, maxlen=0)  # the inner machine may have stopped early; the rest must be valid as well
+        deque(inner, maxlen=0)  # the inner machine may have left chunks unread, which must be valid as well
         self._reader.require_end()
 
 

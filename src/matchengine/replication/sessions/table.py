@@ -33,12 +33,13 @@ class SessionLimits(msgspec.Struct, frozen=True):
     #: From level 4 on: the largest answer that is cached for an idempotency key, and the total bytes for all keys.
     first_answer_bytes: int = 256 * 1024
     first_answers_bytes: int = 32 * 1024 * 1024
-    #: From level 8 on: one command stops evicting expired keys once it has evicted this many.  None for no limit.
+    #: From level 8 on: the eviction of expired keys, which runs whenever an answer is cached, stops after this many
+    #: keys.  None for no limit.
     aged_keys_at_once: int | None = None
 
     @property
     def allowance(self) -> int:
-        """The bytes that a session may hold without ever being evicted.
+        """The bytes of cached answers that a session may hold without ever being evicted.
 
         It is chosen so that ``answer_bytes`` suffices for every session's allowance plus one session's
         ``answer_bytes_per_session``.
@@ -46,11 +47,12 @@ class SessionLimits(msgspec.Struct, frozen=True):
         return max(0, self.answer_bytes - self.answer_bytes_per_session) // self.sessions
 
 
-#: The limits of library level 0, and the limits from level 1 on.  The latter leave room for several answers to a sweep
-#: of 1,000,000 orders, at 176 MB each.
+#: The limits of library level 0, and the limits from level 1 on.  The latter leave room for three answers of 176 MB,
+#: which is the size of the answer to a sweep of 1,000,000 orders.
 LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
-#: An order with a request id takes about 700 bytes, so a lone caller's share of the key cache holds a minute of 5,000
-#: orders a second.  Evicting that many keys at once would pause every node, hence ``aged_keys_at_once``.
+#: The limits from level 8 on.  An order with a request id takes about 700 bytes of the key cache, so a lone caller's
+#: share is enough for a minute at 5,000 orders a second.  Evicting that many keys at once would pause every node, hence
+#: ``aged_keys_at_once``.
 _WITH_KEY_SHARES: Final = msgspec.structs.replace(
     LIMITS[SESSION_RULES], first_answers_bytes=256 * 1024 * 1024, aged_keys_at_once=4096
 )
@@ -66,9 +68,9 @@ def limits_at(library_level: int) -> SessionLimits:
 class Session:
     """One client's session.  ``answers`` caches the unacknowledged answers by sequence number, in ascending order.
 
-    ``number`` is the index of the entry that opened the session, and ``last`` is the sequence number of its last
-    executed command.  At library level 0, expiry uses ``last_active``, the log's time at the session's last entry.
-    From level 1 on it uses ``last_entry``, the index of that entry.
+    ``number`` is the index of the entry that opened the session, and ``last`` is the highest sequence number that its
+    commands have consumed.  At library level 0, expiry uses ``last_active``, the log's time at the session's last
+    entry.  From level 1 on it uses ``last_entry``, the index of that entry.
     """
 
     __slots__ = (
@@ -108,7 +110,7 @@ class Session:
 
 
 class SessionTable:
-    """All open sessions.  ``now`` is the highest entry timestamp since the last time repair, in nanoseconds."""
+    """All open sessions.  ``now`` is the highest entry timestamp, in nanoseconds, since time was last set back."""
 
     def __init__(self, limits: SessionLimits) -> None:
         self.limits = limits

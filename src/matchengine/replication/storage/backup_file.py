@@ -85,8 +85,8 @@ def backup_chunks(header: BackupHeader, state: Iterable[bytes]) -> Iterator[byte
 def adding_files(plain: BinaryIO, file: BinaryIO) -> Iterator[Callable[[str, bytes], None]]:
     """Write a backup in format 2 to ``file``, with the state of ``plain``, a seekable backup in format 1.
 
-    Yields ``add(name, content)``.  A file replaces an earlier file of the same name.  If the ``with`` block fails, the
-    backup gets no checksum.
+    Yields ``add(name, content)``.  If a name is added twice, unpacking keeps the later file.  If the ``with`` block
+    fails, the backup gets no checksum.
     """
     digest = hashlib.sha256()
 
@@ -121,8 +121,8 @@ def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader
     """
     _require_new(path)
     try:
-        # mkstemp makes the file private, which matters because anyone with its session ids could trade in those
-        # sessions.  It also makes the name unique, as another backup to the same path may be in progress.
+        # mkstemp makes the file private: a backup contains session ids, and anyone who knows them could trade in those
+        # sessions.  mkstemp also makes the name unique, as another backup to the same path may be in progress.
         descriptor, name = mkstemp(TEMPORARY_SUFFIX, f"{path.name}.", path.parent)
     except OSError as error:
         raise RefusedError(f"{path}: cannot be written: {error.strerror}") from error
@@ -168,7 +168,10 @@ class BackupReader:
         self._state_left = self.header.state_bytes
 
     def read(self, size: int) -> bytes:
-        """Read up to ``size`` bytes (at least 1).  At the end, return ``b""`` only if the checksum matches."""
+        """Read up to ``size`` bytes; ``size`` must be positive.
+
+        At the end of the file, returns ``b""`` if the checksum matches, and otherwise raises ValueError.
+        """
         data = self._tail + self._file.read(size)
         data, self._tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
         self._digest.update(data)
@@ -191,7 +194,7 @@ class BackupReader:
             yield chunk
 
     def unpack_files(self, directory: Path, on_progress: Callable[[int], object]) -> None:
-        """Write the files of a backup in format 2 into ``directory``, durably and for this user only.
+        """Durably write the files of a backup in format 2 into ``directory``; only their owner can access them.
 
         ``on_progress`` gets the number of bytes read.  Only plain files with plain names are accepted.
         """
@@ -200,7 +203,7 @@ class BackupReader:
         fs = file_system_for(directory)
         make_directory(fs, directory)
         try:
-            # As a stream, tarfile needs only ``read``.
+            # In stream mode, tarfile calls only ``read``, so this reader can stand in for a file.
             with tarfile.open(fileobj=cast("BinaryIO", self), mode="r|", bufsize=_READ_BYTES) as archive:
                 for member in archive:
                     content = archive.extractfile(member) if member.isreg() else None

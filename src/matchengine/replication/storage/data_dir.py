@@ -30,7 +30,7 @@ from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util.decoded_types import prepared
 
 FORMAT_VERSION = 2
-_FIRST_VERSION = 1  # without ``complete``
+_FIRST_VERSION = 1  # its node.json has no field ``complete``
 _NODE_FILE_LIMIT = 64 * 1024
 _NODE_ID_LIMIT = 255
 _SYSTEM_FILES = frozenset({".ds_store", "desktop.ini", "thumbs.db", "lost+found"})
@@ -126,7 +126,11 @@ class DataDir:
         return cls(fs, path, handle, found)
 
     def complete(self) -> None:
-        """Mark the directory complete: all files exist and are durable.  Older versions refuse it from now on."""
+        """Mark the directory complete: all files exist and are durable.
+
+        This also upgrades a directory of format version 1, so releases that know only that format can no longer open
+        it.
+        """
         self._change(format=FORMAT_VERSION, complete=True)
 
     @property
@@ -135,7 +139,7 @@ class DataDir:
         return self._owner.cluster_id
 
     def keep_cluster_id(self, cluster_id: str) -> None:
-        """Write the identity of the node's cluster, on any thread; raises OSError."""
+        """Store the identity of the node's cluster in node.json.  Thread-safe; raises OSError."""
         self._change(cluster_id=cluster_id)
 
     def _change(self, **fields: object) -> None:
@@ -160,7 +164,7 @@ class DataDir:
 
 
 def is_used(path: Path) -> bool:
-    """Whether a node has been started on this directory."""
+    """Whether a node has claimed this directory, that is, whether it has a node.json."""
     return os.path.exists(_node_file(path))
 
 
@@ -188,7 +192,7 @@ def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
 
 def _judge(found: set[str]) -> tuple[str, str]:
     """Guess what a directory without node.json is; returns a description and advice for the operator."""
-    if {"log", "log-end", "stable"} & found:  # HashiCorp Raft also has snapshots, but none of these
+    if {"log", "log-end", "stable"} & found:  # not "snapshots", which HashiCorp Raft has as well
         return "is a node's directory that has lost its node.json", "restore the file from a copy"
     if {"raft.db", "logs.dat", "stable.dat", "snapshots"} & found:
         return "looks like a HashiCorp Raft directory", "choose an empty directory"
@@ -230,7 +234,7 @@ def _owner(path: Path, fs: FileSystem) -> _NodeFile:
 
 
 def _claim(fs: FileSystem, path: Path, owner: _NodeFile) -> _NodeFile:
-    """Write the owner into node.json, or check it; returns the content of the file."""
+    """Create node.json for ``owner``, or check that the existing file matches; returns the file's content."""
     file = _node_file(path)
     if not fs.exists(file):
         replace_file(fs, file, _encode(owner))

@@ -51,7 +51,7 @@ class FileSystem(Protocol):
         ...
 
     def pwrite(self, handle: int, data: bytes, offset: int) -> int:
-        """Write ``data`` and return the number of written bytes."""
+        """Write ``data`` and return the number of bytes written."""
         ...
 
     def fallocate(self, handle: int, size: int) -> None:
@@ -79,7 +79,7 @@ class FileSystem(Protocol):
         ...
 
     def mkdir(self, path: Path) -> None:
-        """Create a directory for its owner only; durable after :meth:`fsync_dir` of its parent, which must exist."""
+        """Create a directory that only its owner can access; durable after :meth:`fsync_dir` of its existing parent."""
         ...
 
     def listdir(self, path: Path) -> list[str]:
@@ -269,7 +269,7 @@ def read_file(fs: FileSystem, path: Path, limit: int) -> bytes:
 
 @contextmanager
 def reading(fs: FileSystem, path: Path) -> Iterator[int]:
-    """A handle for reading ``path``, closed at the end."""
+    """Yield a handle for reading ``path``, and close it at the end of the ``with`` block."""
     handle = fs.open(path)
     try:
         yield handle
@@ -301,7 +301,8 @@ def make_directory(fs: FileSystem, path: Path) -> None:
     A process that was killed between creating a directory and syncing it leaves one that a power loss can remove.
     """
     missing = [*takewhile(lambda level: not fs.exists(level), (path, *path.parents))]
-    # If we may not read that directory, none of our processes has created anything in it that needs a sync.
+    # Sync the parent of the deepest directory that already exists.  If we may not read that parent, none of our
+    # processes has created anything in it that needs a sync.
     with suppress(PermissionError):
         fs.fsync_dir((missing[-1].parent if missing else path).parent)
     for level in reversed(missing):

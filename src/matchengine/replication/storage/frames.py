@@ -2,17 +2,17 @@
 
 After a crash, recovery must tell a torn write, which is safe to discard, from corruption of acknowledged entries.
 
-One ``sync`` writes one frame: a header, a table with one row per entry, the entries' bytes, padding to 8 bytes and an
-end mark.  All numbers are little-endian.  Checksums are CRC32C and start with the segment's salt, so no payload can
-look like a frame.
+A sync of the log usually writes one frame.  A frame consists of a header, a table with one row per entry, the entries'
+bytes, padding to 8 bytes and an end mark.  All numbers are little-endian.  A frame's checksums are CRC32C, seeded with
+the segment's random salt, so that a client cannot forge a frame inside a payload.
 
 The log syncs each frame before it writes the next one, into space that reads as zero.  A crash can therefore damage
 only the last frame, and only by leaving zeros: at the frame's end or in whole sectors.  Any other damage is corruption
 of durable bytes.
 
-A payload may itself contain sectors of zeros.  So the header's mark counts the all-zero sectors of the intact frame, to
-distinguish them from sectors that were never written.  Format version 1 lacks this count, so there, a corrupted last
-frame with such a sector looks like a torn write.
+A payload may itself contain sectors of zeros.  So the last field of a frame's header, the *mark*, records how many
+all-zero sectors the intact frame has.  Any further ones were never written.  Format version 1 lacks this count, so
+there, a corrupted last frame with such a sector looks like a torn write.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Damage(Enum):
 
 
 class FrameHeader(msgspec.Struct, frozen=True, gc=False):
-    """Offset, size and entries of a frame; ``blank`` is the number of its sectors that are zero."""
+    """A frame of ``count`` entries from index ``first``; ``blank`` is the number of all-zero sectors in its body."""
 
     offset: int
     body_bytes: int
@@ -100,7 +100,7 @@ def entry_bytes(entry: Entry) -> int:
 
 
 def encode_frame(entries: Sequence[Entry], salt: int, offset: int) -> bytes:
-    """A frame with these contiguous entries, at least one, for the position ``offset`` in its segment."""
+    """Encode one or more contiguous entries as a frame that will be written at ``offset`` in its segment."""
     parts = [_encode_row(entry) for entry in entries]
     for entry in entries:
         parts += (entry.data, entry.extensions)
@@ -200,7 +200,8 @@ def _is_torn_header(head: bytes) -> bool:
 def _has_hole(data: memoryview, header: FrameHeader) -> bool:
     """Whether the frame's end or one of its sectors was never written.
 
-    The sectors with the frame's header and with its end mark are never blank in an intact frame.
+    ``header.blank`` counts only the body's sectors, but is also right for the whole frame: in an intact frame, the
+    sectors that hold the header and the end mark are never blank.
     """
     if header.end > len(data) or data[header.end - 1] == 0:
         return True

@@ -43,8 +43,8 @@ class SegmentedLog:
     """The entries, contiguous from ``first_index`` to ``last_index``; not for use by several threads at once.
 
     ``segment_bytes`` is the length of a segment file; a longer frame gets a longer file.  ``frame_bytes`` limits the
-    content of a frame, which has at least one entry.  ``recent_syncs`` has the durations of the last syncs,
-    and ``syncs`` counts all of them.
+    size of a frame's body, except that a larger entry gets a frame of its own.  ``recent_syncs`` has the durations of
+    the last syncs, and ``syncs`` is a histogram of all sync durations.
 
     ``end`` must already be loaded, unless the log is new.  Opening raises CorruptionError if the log lacks the entry
     that ``end`` records, unless a snapshot covers that entry: its index is at most ``covered()``.
@@ -234,7 +234,8 @@ class SegmentedLog:
             with self._fuse.guard(f"writing {self._end.path}"):
                 self._end.sync()
         except StorageError as error:
-            # The entries are durable, and so is an earlier record, which remains a valid lower bound.
+            # A warning is enough: the synced entries are durable, and so is an earlier record of the log's end, which
+            # remains a valid lower bound.
             _logger.warning("%(error)s", {"error": error})
 
     # --- segments ---
@@ -293,7 +294,7 @@ class SegmentedLog:
 
 
 def _batches(entries: Sequence[Entry], frame_bytes: int) -> Iterator[Sequence[Entry]]:
-    """Split ``entries`` into runs of at most ``frame_bytes``, but of at least one entry."""
+    """Split ``entries`` into batches of at most ``frame_bytes``; a larger entry gets a batch of its own."""
     start = size = 0
     for number, entry in enumerate(entries):
         size += frames.entry_bytes(entry)

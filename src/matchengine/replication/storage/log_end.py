@@ -32,10 +32,10 @@ _MAGIC: Final = b"MELOGEND"
 _RECORD: Final = struct.Struct("<8sIQQ")  # magic, format version, index, term; then a CRC32C
 _CHECKSUM: Final = struct.Struct("<I")
 _RECORD_BYTES: Final = _RECORD.size + _CHECKSUM.size
-#: The sector size of current disks, so that no write touches both slots.
+#: A slot is as large as a sector of current disks, so that no write touches both slots.
 _SLOT_BYTES: Final = 4096
 _FILE_BYTES: Final = 2 * _SLOT_BYTES
-#: The file is synced once in this many records, which limits how old a record can be after a power loss.
+#: The file is synced after at most this many updates, which limits how stale the record can be after a power loss.
 SYNC_EVERY = 1024
 
 _logger = logging.getLogger(__name__)
@@ -44,7 +44,8 @@ _logger = logging.getLogger(__name__)
 class LogEnd:
     """The record in the file ``path``: index and term of the newest entry known to be durable, 0 for none.
 
-    ``term`` is 0 if the entry is not in the log.  The methods raise ``OSError``; the log guards them with its fuse.
+    ``term`` is 0 if the entry was not in the log when it was recorded, as after a reset.  The methods raise
+    ``OSError``; the log guards them with its fuse.
     """
 
     def __init__(self, fs: FileSystem, path: Path) -> None:
@@ -53,8 +54,8 @@ class LogEnd:
         self.index: Index = 0
         self.term: Term = 0
         self._handle: int | None = None
-        #: Set by load() or settle().  A file that was not loaded is replaced, because it may be stale: after an
-        #: interrupted upgrade, an older version may have changed the log without updating the record.
+        #: Whether load() or settle() has run.  If neither has, settle() replaces any existing file, because it may be
+        #: stale: after an interrupted upgrade, an older version may have changed the log without updating the record.
         self._exists = False
         self._slot = 0
         self._unsynced = 0

@@ -7,7 +7,7 @@ from statistics import median_low
 from typing import Final
 
 _WINDOW_NS: Final = 5 * 10**9
-#: On a quiet node, one slow sync must not make the disk look slow.
+#: The median covers at least this many syncs, so that one slow sync does not make a quiet node's disk look slow.
 _MIN_SYNCS: Final = 5
 _MAX_SYNCS: Final = 1024
 
@@ -20,13 +20,13 @@ class RecentSyncs:
         self._syncs: deque[tuple[int, int]] = deque(maxlen=_MAX_SYNCS)
 
     def add(self, started_ns: int, ended_ns: int) -> None:
-        """A sync has finished."""
+        """Record a finished sync."""
         self._syncs.append((ended_ns, ended_ns - started_ns))
 
     def median_ns(self) -> int:
         """The median duration over the five seconds up to the last sync, or 0 before the first sync.
 
-        If there were fewer than five syncs in that time, the last five are used.
+        If there were fewer than five syncs in that time, the last five are used.  At most the last 1,024 are used.
         """
         syncs = self._syncs.copy()
         if not syncs:

@@ -21,7 +21,10 @@ class _UnsyncedFiles(OsFileSystem):
 
 
 class UntouchedFiles(_UnsyncedFiles):
-    """The real file system for a reader: it refuses to create files, and ignores a cleanup's renames and removals."""
+    """The real file system for read-only inspection: it refuses to create files.
+
+    Renames and removals are ignored, so that code which cleans up a directory on opening it changes nothing.
+    """
 
     def create(self, path: Path) -> int:
         """Raise OSError."""
@@ -35,7 +38,7 @@ class UntouchedFiles(_UnsyncedFiles):
 
 
 def file_system_for(directory: Path) -> FileSystem:
-    """The real file system, whose syncs do nothing if ``directory`` is scratch (:mod:`util.scratch`)."""
+    """The real file system, whose syncs do nothing if ``directory`` holds throwaway data (:mod:`util.scratch`)."""
     return _UnsyncedFiles() if is_scratch(directory) else OsFileSystem()
 
 

@@ -15,7 +15,8 @@ from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, publish, reading, temporary_path, write_all
 
 SEGMENT_NAME = re.compile(r"[0-9]{20}\.log")
-#: Longer files are not read into memory; segments of the log are far smaller.
+#: A segment is loaded into memory whole, so a file above this size is refused as corrupt.  Real segments are far
+#: smaller.
 LARGEST_SEGMENT_BYTES = 256 * 1024 * 1024
 #: How many zeros are written ahead of the frames.  Syncing an overwrite takes a third less time than syncing a write
 #: into space that is only preallocated.
@@ -60,14 +61,14 @@ class Segment:
 
     @classmethod
     def create(cls, fs: FileSystem, directory: Path, first: Index, salt: int, capacity: int) -> Segment:
-        """Create a new, empty, durable segment of ``capacity`` bytes.  It replaces a segment with the same index."""
+        """Create a new, empty, durable segment of ``capacity`` bytes.  It replaces any with the same first index."""
         segment = cls(fs, segment_path(directory, first), first, salt, capacity, frames.FORMAT_VERSION)
         segment._build(())
         return segment
 
     @classmethod
     def load(cls, fs: FileSystem, path: Path) -> tuple[Segment, frames.Damage | None]:
-        """Read and check every frame; the damage, if any, is at the segment's ``end``."""
+        """Read and check every frame; returns the intact part, and the kind of damage, if any, at offset ``end``."""
         with reading(fs, path) as handle:
             size = fs.size(handle)
             if size > LARGEST_SEGMENT_BYTES:
@@ -107,7 +108,7 @@ class Segment:
         return frames.encode_frame(entries, self._salt, self.end)
 
     def write(self, handle: int, entries: Sequence[Entry], frame: bytes) -> None:
-        """Write the encoded frame after the last one.  The caller has checked that it fits, and syncs."""
+        """Append the encoded frame.  The caller must check that it fits, and must sync the file afterwards."""
         end = self.end + len(frame)
         if end > self._blanked and len(frame) <= _SMALL_FRAME_BYTES:
             self._blanked = min(end + _BLANK_BYTES, self.capacity)
@@ -119,7 +120,8 @@ class Segment:
         """Write the last frame again, and sync it.
 
         The previous process may have been killed before its sync, or stopped because the sync failed.  The frame is
-        then readable, but a power loss can remove it, and a sync alone does not help (Rebello et al., ATC 2020).
+        then readable, but a power loss can remove it.  Syncing alone does not help, because a failed sync may leave the
+        pages marked clean (Rebello et al., ATC 2020).
         """
         if self._offsets:
             start = self._offsets[-1]

@@ -24,7 +24,7 @@ _META_BYTES_LIMIT = 1024 * 1024
 _SYNC_BYTES = 8 * 1024 * 1024
 _MAGIC = b"MESNAPSH"
 _HEADER = struct.Struct("<8sIII")  # magic, format version, meta data's bytes and checksum
-_CHUNK = struct.Struct("<II")  # bytes and checksum; 0 bytes: the trailer follows
+_CHUNK = struct.Struct("<II")  # a chunk's length and checksum; length 0 means that the trailer follows
 _END = _CHUNK.pack(0, 0)
 _TRAILER = struct.Struct("<I")  # checksum over all of the chunks' headers
 

@@ -24,8 +24,8 @@ _logger = logging.getLogger(__name__)
 class SnapshotFiles:
     """A :class:`~matchengine.replication.contracts.storage.SnapshotStore` in a directory.
 
-    Files are named ``<term>-<index>-<sequence>.snap``.  The newest ``retain`` intact snapshots are kept.  The store is
-    thread-safe, but each sink may be used by only one thread.
+    Files are named ``<term>-<index>-<sequence>.snap``.  The newest ``retain`` snapshots are kept, not counting any that
+    were found damaged.  The store is thread-safe, but each sink may be used by only one thread.
     """
 
     def __init__(self, fs: FileSystem, directory: Path, fuse: Fuse, *, retain: int = RETAIN) -> None:
@@ -48,12 +48,12 @@ class SnapshotFiles:
         return FileSink(self, self._fs, self._directory / name, self._fuse, meta)
 
     def newest(self) -> SnapshotMeta | None:
-        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; each file is read once only."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; checks each file only once."""
         with self._lock, self._fuse.guard(f"looking for the newest snapshot in {self._directory}"):
             return next((meta for name in self._names if (meta := self._verify(name)) is not None), None)
 
     def open(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; StorageError when there is none."""
+        """See :class:`~matchengine.replication.contracts.storage.SnapshotStore`; StorageError if it is missing."""
         prefix = f"{meta.term:020d}-{meta.index:020d}-"
         with self._lock:
             names = [name for name in self._names if name.startswith(prefix)]
@@ -61,11 +61,13 @@ class SnapshotFiles:
             if not usable:
                 raise StorageError(f"{self._directory}: there is no snapshot of term {meta.term}, index {meta.index}")
             chunks = self._chunks(self._directory / usable[0])
-            next(chunks)  # open the file now; otherwise an unused generator would never close it
+            # Open the file under the lock, before it can be deleted.  The generator opens it, so that the file is
+            # closed even if the caller never reads a chunk.
+            next(chunks)
         return chunks
 
     def publish(self, path: Path, meta: SnapshotMeta) -> None:
-        """Make a finished temporary file visible, then delete the oldest snapshots."""
+        """Make a finished temporary file visible, then delete the old snapshots that exceed ``retain``."""
         with self._lock:
             publish(self._fs, temporary_path(path), path)
             self._verified[path.name] = meta

@@ -55,18 +55,18 @@ class Storage:
     def restore(self) -> Restored:
         """Reconcile log and snapshots, and return the state to resume from.
 
-        Raises StorageError if entries are missing between the newest intact snapshot and the log, or if the term on
-        disk is older than the log.
+        Raises StorageError if entries are missing between the newest intact snapshot and the log, or if the stored term
+        is lower than the term of the log's last entry.
         """
         with self._fuse.guard("restoring"):
-            state = (
-                self.stable.load()
-            )  # load it first, so that a record of an unknown version fails before the directory is changed
+            # Load term and vote first, so that a record of an unknown version is refused before the log is changed.
+            state = self.stable.load()
             snapshot = self.snapshots.newest()
             self._reconcile(snapshot)
             entries = tuple(self.log.read(self.log.first_index, self.log.last_index))
             current = self._hard_state(state, snapshot, entries)
-            if current != state:  # save the term now: the core will not, but may append entries in it
+            # The core assumes that the restored term is durable, and may append entries of that term without saving it.
+            if current != state:
                 self.stable.save(current)
             return Restored(current, snapshot, entries)
 
@@ -177,7 +177,7 @@ def open_storage(
         stable = StableFile(fs, data_dir.stable_path, fuse, must_exist=data_dir.is_complete)
         end = LogEnd(fs, data_dir.log_end_path)
         with fuse.guard(f"checking {path} for lost files"):
-            state = stable.load()  # before anything is written
+            state = stable.load()  # before the log is opened, because opening writes to it
             if data_dir.is_complete:
                 end.load()
             else:
