@@ -418,11 +418,6 @@ def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
     return BATCH_HEADER.pack(VERSION, kind, 0, count) + records
 
 
-#: Fast path that packs a one-command batch from a packed header and the fields of ``layout.COMMAND``, for callers that
-#: cannot afford to build a CommandRecord.
-pack_header_and_command: Final = struct.Struct(f"<{BATCH_HEADER_BYTES}s{COMMAND.format[1:]}").pack
-
-
 def unpack_batch(batch: bytes) -> list[CommandRecord]:
     """Return the commands of a batch.  A report's ``command`` is an index into this list."""
     header = batch_header(batch)
