@@ -136,7 +136,8 @@ def test_no_document_has_an_old_spelling():
     spellings += [rf"\bNode\.{name}\b" for name in vars(compat.OldNodeMembers) if name[0] != "_"]
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*.py")]
     found = {page.name: re.findall("|".join(spellings), page.read_text()) for page in pages}
-    assert {name: old for name, old in found.items() if old and name not in ("CHANGELOG.md", "early-changelog.md")} == {}
+    changelogs = ("CHANGELOG.md", "early-changelog.md")
+    assert {name: old for name, old in found.items() if old and name not in changelogs} == {}
 
 
 # --- members of Node ---------------------------------------------------------------------------
