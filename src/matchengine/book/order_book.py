@@ -412,7 +412,7 @@ class OrderBook(_Generic[Value]):
     ) -> Value | None:
         """Return the quantity ahead of an order in the queue at its price.  Identify the order as in :meth:`order`.
 
-        An iceberg counts with its displayed quantity only, because its next tranche queues at the back.  The result is
+        An iceberg counts with its displayed quantity only, because its next slice queues at the back.  The result is
         None if the order is not in the displayed book: a finished order, an untriggered stop, a floating peg, a market
         order, or an at-the-close order before its auction.
         """

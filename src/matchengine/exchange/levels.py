@@ -23,7 +23,7 @@ SEQUENCES: Final = 1
 RULES_AND_LIMITS: Final = 2
 #: Trailing stops, pegs and OCO legs.
 LINKED_ORDERS: Final = 2
-#: An iceberg has at most ``MAX_PARTS`` slices.
+#: An iceberg's quantity is at most ``MAX_PARTS`` times its display quantity.
 BOUNDED_ICEBERGS: Final = 2
 #: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could; such accounts cannot trade.
 BOUNDED_ACCOUNTS: Final = 2

@@ -36,7 +36,7 @@ from matchengine.exchange.types import (
     UpdateAction,
 )
 
-#: The multiplier of the hash that picks the size of an iceberg's next tranche.
+#: The multiplier of the hash that picks the size of an iceberg's next slice.
 _MULTIPLIER: Final = 0x5851F42D
 
 
@@ -426,14 +426,14 @@ class Matching:
         for key in displayed.ordered_keys():
             if key > last_key:
                 break
-            # An iceberg's later tranches queue behind all other orders at their price.
+            # An iceberg's later slices queue behind all other orders at their price.
             next_parts = 0
             for maker in displayed.at(key):
                 if not self._is_own(taker, maker, taker.self_trade):
                     found += maker.shown
                     next_parts += maker.leaves - maker.shown
                 elif taker.self_trade != SelfTrade.CANCEL_OLDEST:
-                    # The taker stops here and never reaches those tranches, but levels below SURE_FILLS count them.
+                    # The taker stops here and never reaches those slices, but levels below SURE_FILLS count them.
                     if self._state.level < levels.SURE_FILLS:
                         found += next_parts
                     return found >= taker.least
@@ -598,14 +598,14 @@ def _note_top(book: OrderBook, order: Order) -> None:
 
 
 def _part_to_show(book: OrderBook, order: Order) -> int:
-    """The size of an iceberg's next tranche.
+    """The size of an iceberg's next slice.
 
-    With a refresh seed, tranches after the first fill vary pseudo-randomly from half the display quantity to all of it.
+    With a refresh seed, slices after the first fill vary pseudo-randomly from half the display quantity to all of it.
     """
     seed = book.rules[Rule.REFRESH_SEED]
     if not seed or not order.cum:
         return order.display
-    # The formula is replicated behaviour: every node must compute the same tranche size.
+    # The formula is replicated behaviour: every node must compute the same slice size.
     mixed: int = (order.order_id % 2**32 * _MULTIPLIER) ^ seed
     mixed = (mixed ^ (mixed >> 31) ^ order.cum) % 2**32 * _MULTIPLIER
     return order.display - (mixed >> 16) % (order.display // 2 + 1)

@@ -40,7 +40,7 @@ class Order(msgspec.Struct, gc=False):
     """An order, which is displayed in the book, waits for its ``stop`` price, or is hidden because it has a ``peg``.
 
     ``price`` is the limit price, or 0.  ``leaves`` and ``cum`` are FIX's LeavesQty and CumQty.  ``shown`` is the part
-    of ``leaves`` that can trade next; an iceberg shows tranches of ``display``.
+    of ``leaves`` that can trade next; an iceberg shows slices of ``display``.
     """
 
     order_id: int
