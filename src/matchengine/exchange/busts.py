@@ -289,7 +289,7 @@ def _opposites(
 
 
 def _fee_account(instrument: int, traded: InstrumentAssets, setting: BustSetting) -> int:
-    """The account that refunds a fee: from FAIR_BUSTS on, the fee account of the symbol's latest instrument.
+    """The account that refunds a fee: from level FAIR_BUSTS on, the fee account of the symbol's latest instrument.
 
     A relisting with other assets counts as another market, and is skipped.
     """

@@ -135,7 +135,10 @@ def format_millionths(millionths: int, decimals: int) -> str:
 
 
 def format_average(instrument: Instrument, amount: int, lots: int) -> str:
-    """The average price of trades, with two extra decimals; ``amount`` is in ticks times lots. "" for no lots."""
+    """The average price of trades, with two more decimals than the instrument's prices; "" if ``lots`` is 0.
+
+    ``amount`` is the trades' total notional, in ticks times lots, and ``lots`` is their total quantity.
+    """
     if not lots:
         return ""
     # Round half up.

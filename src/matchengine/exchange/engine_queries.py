@@ -268,7 +268,10 @@ class EngineQueries:
         return self._books.limit(account, limit) if 0 <= account < _ACCOUNTS else 0
 
     def position(self, account: int, instrument: int) -> Position | None:
-        """The account's position and limits in an instrument, or None.  Fills count only under the rule POSITIONS."""
+        """The account's position and limits in an instrument, or None.
+
+        Fills change the position only while the instrument's rule POSITIONS is set.
+        """
         is_known = 0 <= account < _ACCOUNTS and self._table.get(instrument) is not None
         return self._books.position(account, instrument) if is_known else None
 

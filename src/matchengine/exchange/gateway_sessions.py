@@ -30,7 +30,7 @@ from matchengine.exchange.types import MAX_INT64
 MAX_GATEWAY_SESSIONS: Final = 4_096
 MAX_NAME_BYTES: Final = 64
 
-#: epoch, then the numbers of :class:`GatewaySession`.
+#: The short form of a :class:`GatewaySession`: ``epoch``, ``next_in``, ``next_out``, ``answered`` and ``reported``.
 _SESSION: Final = Struct("<5Q")
 #: The long form of a session, with ``began`` and ``cluster``.  If both are 0, the short form above is used, so that
 #: such a session has the same bytes at all levels.
@@ -124,7 +124,7 @@ def _pack(session: GatewaySession, *, is_dated: bool) -> bytes:
 
 
 def _form_of(action: int, level: int) -> Struct:
-    """The layout of the session in a change.  Below SCHEDULED_SESSIONS, the _DATED bit makes the action invalid."""
+    """The session's layout in a change.  Below feature level SCHEDULED_SESSIONS, _DATED makes the action invalid."""
     return _DATED_SESSION if action & _DATED and level >= SCHEDULED_SESSIONS else _SESSION
 
 

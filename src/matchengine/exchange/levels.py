@@ -71,7 +71,7 @@ TWO_SIDED_BANDS: Final = 5
 STOPS_KEPT_ALWAYS: Final = 5
 #: An amendment sets the self-trade prevention of a hidden order.
 AMENDED_PREVENTION: Final = 5
-#: At-the-opening orders entered below ``SEPARATE_AUCTIONS`` are marked as such when the level rises.
+#: At-the-opening orders entered below level ``SEPARATE_AUCTIONS`` are marked as such when the level rises.
 MARKED_OPENING_ORDERS: Final = 5
 
 STATIC_BANDS: Final = 6

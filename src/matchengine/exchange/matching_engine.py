@@ -443,7 +443,7 @@ class MatchingEngine(EngineQueries):
 
     def _define(self, definition: bytes) -> Generator[None, None, tuple[int, Reason]]:
         """Add, change or delist an instrument; the result is as for :meth:`InstrumentTable.define`."""
-        # Below RELISTING the action byte is reserved, and a definition in which it is not 0 is invalid.
+        # Below feature level RELISTING, the action byte is reserved: a definition in which it is not 0 is invalid.
         if self._level >= levels.RELISTING:
             action, definition = split_listing(definition)
             if action != Listing.ADD:

@@ -258,7 +258,10 @@ def unpack_outcome(record: bytes) -> MoneyOutcome:
 
 
 def unpack_outcomes(answer: bytes) -> list[MoneyOutcome]:
-    """The outcomes in an answer, one per request; ValueError if the batch was rejected as malformed."""
+    """The outcomes in an answer, one per request.
+
+    Raises ValueError if the batch was rejected because it is malformed or needs a higher feature level.
+    """
     if (kind := answer_header(answer).kind) not in MONEY_KINDS:
         raise ValueError(f"answer: kind {kind} has no outcomes; the batch is malformed, or needs a higher level")
     starts = range(ANSWER_HEADER_BYTES, len(answer), OUTCOME.size)

@@ -1,7 +1,8 @@
-"""The latest trades of each instrument, which the books keep from the level MEDIAN_PRICES on, and their median price.
+"""The latest trades of each instrument, and their median price.
 
 Anybody can move the last price by trading one lot.  To set the volume-weighted median, a trader needs half of the
-recent volume, so the rankings of accounts value holdings at the median.
+recent volume, so the rankings of accounts value holdings at the median.  The books keep these trades from feature
+level MEDIAN_PRICES on.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from matchengine.exchange.instruments import Ratios, nearest
 from matchengine.exchange.types import Unit
 
 MAX_RECENT_TRADES: Final = 100
-#: The trade id of a placeholder for trades made below MEDIAN_PRICES.  There is no median until newer trades push it
-#: out.
+#: The trade id of a placeholder for trades made below feature level MEDIAN_PRICES.  There is no median until newer
+#: trades push the placeholder out.
 UNKNOWN_TRADES: Final = 0
 
 #: The id, the price and the quantity.

@@ -333,8 +333,8 @@ class Rule(IntEnum):
     PRICE_STEP = 30
     #: If 1, the answer to a command omits the reports about other accounts' orders.  From level 3 on.
     ANONYMOUS = 31
-    #: If 1, an order that would trade beyond the band has its remainder cancelled, and starts no volatility auction.
-    #: From level 4 on.
+    #: If 1, an order that would trade beyond the band starts no volatility auction.  Its remainder is cancelled, except
+    #: that a floating peg rests instead.  From level 4 on.
     CANCEL_BEYOND_BAND = 32
     #: The static price band, around a reference price that only commands and auctions set.  From level 6 on.
     STATIC_BAND = 33
@@ -465,7 +465,7 @@ class Reason(IntEnum):
 
     #: There is no reason: the command was accepted.
     NONE = 0
-    #: No instrument has this symbol or number.
+    #: No instrument has this symbol or number, or the command needs an instrument and names none.
     UNKNOWN_INSTRUMENT = 1
     #: The account has no such open order.  The order may belong to another account, or to a different instrument than
     #: the command specifies.
@@ -476,7 +476,8 @@ class Reason(IntEnum):
     INVALID_SIDE = 4
     #: The order type is unknown, or needs a higher feature level.
     INVALID_ORD_TYPE = 5
-    #: The time in force is unknown, needs a higher feature level, or does not fit the order type.
+    #: The time in force is unknown, needs a higher feature level, or is not allowed for the order type or in a
+    #: contract.
     INVALID_TIME_IN_FORCE = 6
     #: The client id is 0, or is not a valid text id.
     INVALID_CL_ORD_ID = 7
@@ -486,7 +487,7 @@ class Reason(IntEnum):
     POST_ONLY_WOULD_TRADE = 9
     #: The price is not a decimal number.
     PRICE_MALFORMED = 10
-    #: The price has more decimals than the instrument.
+    #: The price has more decimals than the instrument allows.
     PRICE_TOO_PRECISE = 11
     #: The price is not a multiple of the tick size, or breaks the tick table or the limit on significant digits.
     PRICE_OFF_TICK = 12
@@ -494,35 +495,37 @@ class Reason(IntEnum):
     PRICE_ZERO = 13
     #: The price is below 0.
     PRICE_NEGATIVE = 14
-    #: The price is too large for 64 bits.
+    #: The price is too large for 64 bits, or a peg's offset is too large.
     PRICE_OVERFLOW = 15
     #: A price is given for a market order, or for an amendment that keeps the price.
     PRICE_NOT_ALLOWED = 16
     #: The stop price, trail or activation price is missing or invalid, or does not apply to this order.
     INVALID_STOP_PRICE = 17
-    #: The price is outside the instrument's limits.
+    #: The order's price, or a mark price that an operator sets, is outside the instrument's limits.
     PRICE_OUT_OF_LIMITS = 18
-    #: The quantity is not a decimal number.
+    #: The quantity is not a decimal number, or the order has both a quantity and an amount.
     QUANTITY_MALFORMED = 20
-    #: The quantity has more decimals than the instrument.
+    #: The quantity has more decimals than the instrument allows.
     QUANTITY_TOO_PRECISE = 21
     #: The quantity is not a multiple of the lot size.
     QUANTITY_OFF_LOT = 22
-    #: The quantity is 0.
+    #: The quantity is 0, or the amount of an order by amount is too small for one lot.
     QUANTITY_ZERO = 23
     #: The quantity is below 0.
     QUANTITY_NEGATIVE = 24
     #: The quantity is too large for 64 bits, or the open and the executed quantity together would exceed 2^63 - 1.
     QUANTITY_OVERFLOW = 25
-    #: A quantity is given for an amendment that keeps the quantity.
+    #: A quantity is given for an amendment that keeps the quantity, or for an order that closes the whole position.
     QUANTITY_NOT_ALLOWED = 26
-    #: The display quantity is too small for the order's quantity, or the order cannot rest in the book.
+    #: The display quantity is negative or too small for the order's quantity, or is given for an order that cannot rest
+    #: in the book.
     INVALID_DISPLAY_QUANTITY = 27
     #: The minimum quantity is negative or above the order's quantity, or is given for a stop or post-only order.
     INVALID_MIN_QUANTITY = 28
     #: The quantity is outside the limits of the instrument or the account.
     QUANTITY_OUT_OF_LIMITS = 29
-    #: The command's type is unknown at the cluster's feature level, or its ``invalid`` value is not a reason.
+    #: The command's type is unknown, the command or one of its fields needs a higher feature level, or its ``invalid``
+    #: field holds a value that a gateway may not set.
     UNKNOWN_COMMAND = 30
     #: A flag, such as post-only or self-trade prevention, is unknown or does not apply to this command.
     INVALID_FLAGS = 31
@@ -536,13 +539,14 @@ class Reason(IntEnum):
     #: The instrument does not accept this command in its current phase.
     NOT_IN_THIS_PHASE = 35
     #: The notional is outside the limits of the instrument or the account.  From machine level 6 on, the exchange also
-    #: ends an order with this reason when it would trade beyond its maximum notional.
+    #: cancels or reduces an order with this reason if its fills would exceed the maximum notional.
     AMOUNT_OUT_OF_LIMITS = 36
-    #: The other OCO leg is not an open order that can be paired with this one, or an amendment raises a leg's quantity.
+    #: The other OCO leg is not an open order that can be paired with this order, or an amendment raises a leg's
+    #: quantity.
     INVALID_PARTNER = 37
     #: The peg or its offset is invalid, or does not apply to this order.
     INVALID_PEG = 38
-    #: The book lacks the price that the peg refers to.
+    #: The book lacks the price that the peg refers to, or the peg and its offset give no valid price.
     NO_PRICE_FOR_PEG = 39
 
     # unsolicited cancels
@@ -558,9 +562,9 @@ class Reason(IntEnum):
     SELF_TRADE_PREVENTED = 44
     #: The order was cancelled, because its minimum quantity could not be filled.
     MIN_QUANTITY_UNFILLED = 45
-    #: The rest of a market order was cancelled, because it would trade beyond the collar.
+    #: The remainder of a market order was cancelled, because it would trade beyond the collar.
     BEYOND_COLLAR = 46
-    #: The unfilled part of an order ended, because it could trade only in an auction.
+    #: The order was valid only for an auction, and the part that the auction did not fill was removed.
     AUCTION_REMAINDER = 47
     #: The order was cancelled, because its other OCO leg traded, triggered or ended, or a linked command was rejected.
     PARTNER_DONE = 48
@@ -574,15 +578,17 @@ class Reason(IntEnum):
     INVALID_INSTRUMENT = 51
     #: The exchange has used all its instrument numbers.
     TOO_MANY_INSTRUMENTS = 52
-    #: The rule is unknown, or its value is invalid or conflicts with another setting.  A calendar is unknown, in use or
-    #: outdated, or would exceed the maximum number of calendars.
+    #: The rule is unknown or cannot be set, or the value of a rule, fee rate or funding rate is invalid or conflicts
+    #: with another setting.  For a calendar: it is unknown, in use or outdated, or the exchange has its maximum number
+    #: of calendars.
     INVALID_RULE = 53
-    #: The instrument was delisted, or has received a new number in a change.
+    #: The instrument was delisted, or a change of its definition has given it a new number.
     INSTRUMENT_DELISTED = 57
-    #: The change needs an empty book.
+    #: The instrument cannot be changed or delisted while it has open orders.  For a change of margin type or position
+    #: mode, the account has open orders that the change would affect.
     ORDERS_ARE_OPEN = 58
-    #: The tick size or lot size does not fit the assets' decimals, or a position, limit, rule or busted trade does not
-    #: fit the new sizes.
+    #: The tick size or lot size does not fit the assets' decimals, or a position, limit, rule or trade to be busted
+    #: cannot be expressed in the new tick size and lot size.
     UNITS_DO_NOT_FIT = 59
 
     # accounts
@@ -590,11 +596,14 @@ class Reason(IntEnum):
     ACCOUNT_BLOCKED = 60
     #: The account has as many open orders as its limit allows.
     TOO_MANY_ORDERS = 61
-    #: The account has sent as many new orders and amendments in this second as its limit allows.
+    #: The account has reached its limit of new orders and amendments for this second.  Cancels and reductions do not
+    #: count.
     TOO_FAST = 62
-    #: Together with the account's open orders, the order could take its position beyond the limit.
+    #: Together with the account's open orders, the order could take the position beyond the account's limit, or beyond
+    #: the largest position that the contract allows.
     POSITION_OUT_OF_LIMITS = 63
-    #: The account's limit is unknown, its value is out of range, or its own fee rate does not fit the instrument.
+    #: The limit is unknown or cannot be set, its value is out of range, or the account's own fee rate is not valid for
+    #: the instrument.  Also, the insurance fund's exemption cannot be removed.
     INVALID_LIMIT = 64
     #: The account is not granted to this trader, or the gateway's session has an outdated epoch.
     ACCOUNT_NOT_GRANTED = 65
@@ -602,12 +611,14 @@ class Reason(IntEnum):
     TOO_MANY_GRANTS = 66
 
     # another unsolicited cancel
-    #: The order was cancelled, because it would trade beyond a price band and starts no volatility auction.
+    #: The order was cancelled, because it would trade beyond a price band, and no volatility auction starts instead.
+    #: This can also happen to a resting order that is priced beyond the band.
     BEYOND_BAND = 67
 
     # balances
-    #: The account lacks the funds for the order, transfer, withdrawal or bust.  In a contract, the order was
-    #: cancelled, because its account could not pay what it would lose against the mark.
+    #: The account lacks the funds for the order, transfer, withdrawal or bust.  An accepted order is cancelled or
+    #: reduced with this reason if its account cannot pay for further fills or, in a contract, for their loss against
+    #: the mark price.
     INSUFFICIENT_FUNDS = 68
     #: An order by amount finds no price on the other side of the book.
     NO_LIQUIDITY = 69
@@ -625,7 +636,8 @@ class Reason(IntEnum):
     ASSETS_ARE_FIXED = 74
 
     # funding
-    #: The amount of a deposit, transfer or withdrawal is 0.
+    #: The amount of a deposit, transfer, withdrawal or change of isolated margin is 0.  In futures, an amount with more
+    #: decimals than the asset allows is also invalid.
     INVALID_AMOUNT = 75
     #: A transfer names the same account as sender and recipient.
     SAME_ACCOUNT = 76
@@ -637,7 +649,7 @@ class Reason(IntEnum):
     NUMBER_SKIPPED = 79
     #: The source has used this number for another request.
     NUMBER_REUSED = 80
-    #: The source used this number so long ago that the outcome is not known any more.
+    #: The source used this number so long ago that the exchange has forgotten the outcome.
     DONE_BEFORE = 81
     #: The exchange has its maximum number of open withdrawals.
     TOO_MANY_WITHDRAWALS = 82
@@ -653,7 +665,7 @@ class Reason(IntEnum):
     ALREADY_BUSTED = 86
     #: The exchange has busted as many trades as it can remember.
     TOO_MANY_BUSTS = 87
-    #: An order of the trade has ended since the leader read its state; the bust has to be sent again.
+    #: One of the trade's orders ended while the leader was preparing the bust.  Send the bust again.
     ORDER_HAS_ENDED = 88
 
     # frozen accounts
@@ -663,42 +675,46 @@ class Reason(IntEnum):
     TOO_MANY_FREEZES = 90
 
     # conditions
-    #: The order with the exchange's id has a different client id from the one in the command.
+    #: The command names an order by both its order id and its client id, but that order has a different client id.
     ORDER_IDS_DIFFER = 91
     #: The order does not have the status that the command requires.
     WRONG_ORDER_STATUS = 92
-    #: The amendment may only lower the quantity, but keeps it.
+    #: The amendment may only lower the quantity, but leaves it unchanged.
     QUANTITY_UNCHANGED = 93
     #: The amendment may only lower the quantity, but raises it.
     QUANTITY_INCREASED = 94
-    #: The last trade has already reached the stop price or activation price, and the conditions forbid that.
+    #: The market has already reached the stop price or activation price.  A spot order is rejected for this only if its
+    #: conditions ask for that.
     STOP_PRICE_REACHED = 95
-    #: The last price is not between the prices of two OCO legs.
+    #: The prices of the two OCO legs are not on the correct sides of each other and of the last price.
     INVALID_LEG_PRICES = 96
     #: The order that a linked command depends on is not open, or another funding of an all-or-nothing group was
     #: refused.
     NOT_ATTEMPTED = 97
-    #: The account has as many open orders in the instrument as the conditions allow.
+    #: The account would have more open orders in the instrument than the command's conditions allow.
     MAX_ORDERS_REACHED = 98
-    #: The account has as many open stop orders in the instrument as the conditions allow.
+    #: The account has as many open stop orders in the instrument as the command's conditions allow.  In a contract, the
+    #: account has the maximum number of conditional orders.
     MAX_STOP_ORDERS_REACHED = 99
-    #: The account has as many open OCO pairs in the instrument as the conditions allow.
+    #: The account has as many open OCO pairs in the instrument as the command's conditions allow.
     MAX_OCO_PAIRS_REACHED = 100
 
     # futures
     #: The order, or the lower leverage, needs more margin than is available.
     INSUFFICIENT_MARGIN = 101
-    #: The amount is more than can leave the spot balance, the cross wallet or the isolated wallet.
+    #: The amount exceeds what can be transferred out of the spot balance, the cross wallet or the isolated wallet.
     NOT_TRANSFERABLE = 102
-    #: A reduce-only order has nothing to reduce, or was cut to what it can reduce.
+    #: The order may only reduce a position, and not enough of the position is left.  The order was rejected, cancelled
+    #: or reduced.
     NOTHING_TO_REDUCE = 103
-    #: The position side does not fit the account's position mode, or a reduce-only order would open it.
+    #: The position side is unknown or does not fit the account's position mode, or a reduce-only order would increase
+    #: that side's position.  Also, the insurance fund's position mode cannot be changed.
     WRONG_POSITION_SIDE = 104
     #: The position and its orders would be larger than the leverage allows.
     BEYOND_BRACKET = 105
     #: No bracket of the contract allows this leverage.
     INVALID_LEVERAGE = 106
-    #: The leverage cannot fall while an isolated position is open.
+    #: The leverage cannot be lowered while an isolated position is open.
     LEVERAGE_OF_ISOLATED = 107
     #: The account has this margin type or position mode already.
     SETTING_UNCHANGED = 108
@@ -708,7 +724,8 @@ class Reason(IntEnum):
     NOT_ISOLATED = 110
     #: A conditional order of this kind and side already closes the whole position.
     DUPLICATE_CLOSE = 111
-    #: Contracts do not have this attribute, condition, rule or operation, and conditional orders cannot be amended.
+    #: Contracts do not support this attribute, condition, rule or operation, or the command amends a conditional order,
+    #: which can only be cancelled.
     NOT_FOR_CONTRACTS = 112
     #: The command is for futures, but its instrument is not a contract.
     NOT_A_CONTRACT = 113

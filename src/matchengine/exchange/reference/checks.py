@@ -230,7 +230,7 @@ class Checks:
     def _fits_phase(self, command: DecodedCommand) -> bool:
         rules = self._state.books[command.instrument].rules
         is_for_close = command.time_in_force == TimeInForce.AT_THE_CLOSE
-        # An order that is collected for an auction has no best bid and offer to refer to.
+        # An order that waits for an auction does not trade on arrival, so it cannot depend on the current best prices.
         is_collected = is_for_close or not rules.is_continuous
         if is_collected and _needs_best_prices(command):
             return False

@@ -474,7 +474,8 @@ class CommandFlow:
         level = self._state.level
         sets_all = command.has_replace_flag(ReplaceFlag.SET_CHOICES, level)
         names_prevention = command.self_trade or sets_all
-        # Hidden orders and stops can become aggressors later, so they store the self-trade prevention.
+        # A hidden order or a stop can become the aggressor later, so the REPLACE's self-trade prevention is stored in
+        # the order for that time.
         changes_hidden_order = order.peg and level >= levels.AMENDED_PREVENTION
         changes_stop = order.stop and names_prevention and level >= levels.LENIENT_CHANGES
         if changes_hidden_order or changes_stop:

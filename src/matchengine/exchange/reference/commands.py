@@ -155,7 +155,7 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
     """The commands of a batch, each joined with the attribute and condition records that precede it."""
     attributes = None
     conditions = None
-    # Below ORDER_ATTRIBUTES, an attribute record counts as a command of an unknown type.
+    # Below feature level ORDER_ATTRIBUTES, an attribute record counts as a command of an unknown type.
     terms_type = CommandType.TERMS if level >= levels.ORDER_ATTRIBUTES else None
     for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
         command = _unpack_command(batch, start, attributes, conditions)

@@ -267,7 +267,7 @@ class Matching:
         )
 
     def _highest_payable_price(self, book: OrderBook, taker: Order) -> int:
-        """Below PAYABLE_ORDERS, a market buy with a minimum quantity must afford every lot at the worst price."""
+        """Below level PAYABLE_ORDERS, a market buy with a minimum quantity must afford all lots at the worst price."""
         is_paid_by_lot = taker.least and self._state.level < levels.PAYABLE_ORDERS
         if not book.assets or not is_paid_by_lot:
             return MAX_INT64

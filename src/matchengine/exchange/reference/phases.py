@@ -154,7 +154,10 @@ class Phases:
             yield
 
     def _cut_market_buys(self, book: OrderBook, price: int) -> Generator[None, None, bool]:
-        """Below PAYABLE_ORDERS: reduce each market buy to what it may buy at ``price``; returns whether any shrank."""
+        """Reduce each market buy to what it may buy at ``price``; returns whether any shrank.
+
+        Used only below feature level PAYABLE_ORDERS.
+        """
         assets = book.assets
         is_cut = False
         for order in list(book.sides[BUY].at_market()):

@@ -227,6 +227,6 @@ class State:
             return TimeInForce.AT_THE_OPENING
         if not end:
             return TimeInForce.GTC
-        # Below TRADING_DAYS, a DAY order is stored as an order that expires at the next midnight.
+        # Below feature level TRADING_DAYS, a DAY order is stored as an order that expires at the next midnight.
         ends_at_midnight = end % A_DAY == 0 and end - time <= A_DAY
         return TimeInForce.DAY if ends_at_midnight else TimeInForce.GTD

@@ -224,7 +224,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def session_id(self) -> int:
-        """The id that the cluster gave, or 0 before the session is open."""
+        """The id that the cluster assigned to this session, or 0 before the session is open."""
         return self.driver.commands.session_id
 
     @property

@@ -6,7 +6,7 @@ serves a read.
 Rules of this file.  A read belongs to a round that begins after the read has arrived.  A round is confirmed once a
 majority of the voters has answered, in the current term, requests that were made after it began.  Many reads share a
 round.  Every append is tagged with the newest round's number, so any later append makes up for a lost heartbeat.
-Unconfirmed rounds delay a new round only until the next tick, unless there are ``MAX_ROUNDS`` of them.
+Up to two rounds may be in flight without waiting.  Beyond that, one more may start per tick, up to ``MAX_ROUNDS``.
 """
 
 from __future__ import annotations

@@ -183,7 +183,10 @@ def close_envelope(session_id: int) -> bytes:
 
 
 def repair_time_envelope() -> bytes:
-    """The entry that sets the sessions' time back, after a clock that was ahead has timestamped entries."""
+    """The entry that sets the session table's clock back to this entry's timestamp.
+
+    The table's clock follows the timestamps in the log, so a leader whose clock was ahead leaves it in the future.
+    """
     return ENVELOPE.pack(VERSION, EnvelopeKind.REPAIR_TIME, 0, 0, 0, 0)
 
 

@@ -36,9 +36,10 @@ _HEADER_CHECKED = 24
 _MARK_BYTES = 4
 _ROW = struct.Struct("<QqIIIB3x")  # term, appended_at in seconds and nanoseconds, data and extensions bytes, type
 _MAGIC = b"\xf5FRM"
-#: The mark's last byte; its other three bytes count the all-zero sectors.  Format version 1 has a constant mark, which
-#: cannot be mistaken for a count, because no segment has that many sectors.
+#: The last byte of the four-byte mark that ends a frame's header.  The first three bytes count the all-zero sectors in
+#: the frame's body.
 _MARK = 0xAF
+#: The constant mark of format version 1.  "HDR" cannot be mistaken for a count: no segment has that many sectors.
 _MARK_1 = int.from_bytes(b"HDR\xaf", "little")
 _BLANK = bytes(SECTOR)
 _END = b"\xa5END-OF\x5a"
