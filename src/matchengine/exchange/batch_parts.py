@@ -72,7 +72,7 @@ def _kept_records(orders: bytes, wanted: Sequence[range]) -> list[bool]:
 
 
 def _only_records(orders: bytes, is_kept: list[bool], kept_before: list[int]) -> bytes:
-    """A batch of kind 1, 4 or 7 with only the kept records, and the session changes attached to those records."""
+    """Cut a batch of orders down to the kept records and their session changes.  All text client ids are kept."""
     kind = batch_header(orders).kind
     end = BATCH_HEADER_BYTES + len(is_kept) * COMMAND_BYTES
     rest = orders[end:]

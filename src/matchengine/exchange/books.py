@@ -147,8 +147,9 @@ class Books(OpenOrders, Protocol):
 
     ``seed`` seeds the hash tables.  ``is_recorded`` says whether outcomes include full reports and book updates.
 
-    Between :meth:`begin` and :meth:`finish`, and while a generator is unfinished, nothing else may be called.  If a
-    method that changes the state raises, which only a failed allocation can cause, the books are unusable.
+    Between :meth:`begin` and :meth:`finish`, only :meth:`step` may be called.  While a generator is unfinished, no
+    method may be called.  If a method that changes the state raises, which only a failed allocation can cause, the
+    books are unusable.
     """
 
     def __init__(self, level: int, seed: int, is_recorded: bool) -> None: ...

@@ -67,7 +67,7 @@ def pack_text(account: int, text: str) -> bytes:
 
 
 def unpack_texts(records: bytes) -> list[tuple[tuple[int, int], str]] | None:
-    """((account, number), text) of each record, or None if any is malformed."""
+    """Decode each record as ``((account, number), text)``; return None if any record is malformed."""
     accounts, texts = [], []
     at, head, unpack = 0, _TEXT.size, _TEXT.unpack_from
     last = len(records) - head

@@ -173,7 +173,7 @@ class Grants:
             return Reason.MALFORMED_BATCH
         trader, named, is_grant = found
         before = self._ranges.get(trader, [])
-        # A revocation is a union on the complement of the trader's ranges.
+        # To revoke, add the named ranges to the accounts that the trader does not have, and invert the result.
         after = _joined(before + named) if is_grant else _others(_joined(_others(before) + named))
         size = self._size + len(after) - len(before)
         most = MAX_RANGES if is_grant and not is_restored else MAX_SPLIT_RANGES

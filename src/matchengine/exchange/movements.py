@@ -28,9 +28,9 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One change of one balance, in the asset's smallest unit; ``kind`` is a :class:`~.types.MovementKind`.
 
     ``amount`` is the change of free plus locked, so it is 0 if a withdrawal is reserved or voided; ``reserved`` is the
-    change of the amount that withdrawals have locked.  ``free`` and ``locked`` are the balance after the row.  The
-    fields from ``sequence`` to ``trade_id`` come from the report.  ``source`` and ``number`` identify a deposit, a
-    transfer or a withdrawal.
+    change of the amount that withdrawals have locked.  ``free`` and ``locked`` are the balance after this change.
+    The fields from ``sequence`` to ``trade_id`` are copied from the full report that records the change.  ``source``
+    and ``number`` identify a deposit, a transfer or a withdrawal.
     """
 
     account: int

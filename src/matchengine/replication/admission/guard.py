@@ -237,7 +237,7 @@ class Guard:
 
 
 class _Call:
-    """One call by ``identity``; ``request`` is its request stream, or None until its single request has been read."""
+    """One call by ``identity``.  ``request`` is the request stream, or the single request (None until it is read)."""
 
     def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
         self.context = context

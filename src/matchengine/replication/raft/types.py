@@ -21,9 +21,9 @@ MAX_ENTRY_BYTES = 60 * 1024
 
 
 class EntryType(IntEnum):
-    """What an entry is for; the numbers are HashiCorp Raft's, also on the wire.
+    """The type of a log entry.  The values match HashiCorp Raft's and are sent on the wire.
 
-    The deprecated types are from its protocol before version 3.  They can be decoded, and a follower refuses them.
+    The deprecated types predate version 3 of its protocol.  They can be decoded, but a follower refuses them.
     """
 
     COMMAND = 0

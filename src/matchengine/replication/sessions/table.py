@@ -218,4 +218,4 @@ class SessionTable:
         return answer
 
     def _make_room(self, executing: Session) -> None:
-        """Close no session: at this level, :meth:`is_full` refuses further commands instead."""
+        """Do nothing.  Library level 0 evicts no sessions; it refuses further commands (see :meth:`is_full`)."""

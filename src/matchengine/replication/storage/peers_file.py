@@ -1,7 +1,7 @@
 """``peers.json``, with which an operator forces a new configuration on a node after a lost quorum.
 
-It has either of HashiCorp Raft's two forms.  The newer is an array of objects with ``id``, ``address`` and, for a
-server without a vote, ``"non_voter": true``.  The older is an array of addresses of voters, which are also their ids.
+Both of HashiCorp Raft's formats are accepted.  The newer one is an array of objects with ``id``, ``address`` and, for a
+non-voter, ``"non_voter": true``.  The older one is an array of voter addresses; each address is also the server's id.
 """
 
 from __future__ import annotations
