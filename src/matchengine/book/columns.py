@@ -4,7 +4,7 @@ Checking a large table cell by cell in Python would be slow, but a cell must be 
 argument of a single call.
 
 Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
-parser of a single argument, once per distinct value where the column is dictionary-encoded, so the accepted values and
+parser of a single argument, once per dictionary entry if the column is dictionary-encoded, so the accepted values and
 the errors are the same.  Columns of pandas, Polars and Arrow are recognized by their methods; none of these packages is
 imported.
 """
@@ -51,8 +51,8 @@ class Column:
     def __init__(self, name: str, given: Any, length: int) -> None:
         self.name = name
         self._is_one_value = length_of(name, given) is None
-        #: None if ``_values`` is a NumPy array of numbers or times, with one entry per row.  Any other column is
-        #: dictionary-encoded: each row's code is an index into ``_values``.
+        #: Each row's index into ``_values``, if the column is dictionary-encoded.  None for a column of plain numbers
+        #: or times, whose ``_values`` have one entry per row.
         self._codes: Array | None
         if self._is_one_value:
             self._values = _objects([np.asarray(given)[()]])
@@ -304,7 +304,10 @@ def _spread(cells: Array, is_null: Array, filler: Any) -> Array:
 
 
 def _encoded(column: Any) -> tuple[Array, Array | None]:
-    """``(array, None)`` for a column of numbers or times; otherwise the values, and each cell's index into them."""
+    """Dictionary-encode a column: return its values, and each cell's index into them.
+
+    A column of plain numbers or times is not encoded.  It is returned as a NumPy array, with None for the indices.
+    """
     if hasattr(column, "dictionary_encode") and len(column) and np.asarray(column[:1]).dtype.kind == "O":
         # Arrow deduplicates strings and decimals without creating a Python object for each cell.
         whole = column.combine_chunks() if hasattr(column, "combine_chunks") else column

@@ -277,13 +277,15 @@ class OrderBook(_Generic[Value]):
         A row's ``action`` names a method: "limit", "market", "cancel", "reduce" or "replace".  "new" is a limit order
         if it has a price or a peg, and otherwise a market order.  The other columns are the method's keywords, and an
         empty cell is an omitted keyword.  An order is found by its ``account`` and ``cl_ord_id``.  Cells that an action
-        does not use are ignored, except that a "replace" refuses terms that it cannot change, such as a ``peg``.  The
-        clock advances to each row's ``time``, which may also be a timedelta since time 0.
+        does not use are ignored.  However, a "replace" refuses the :class:`BookTerms` that it cannot change, such as a
+        ``peg``; of these, it ignores only ``time_in_force``.  The clock advances to each row's ``time``, which may also
+        be a timedelta since time 0.
 
         With ``levels``, the result records that many price levels per side after each row.  With ``until``, only the
-        rows up to and including that time are executed, and the clock advances to it.  Unless listed in ``ignore``, an
-        unknown column is an error if it might change an order.  Otherwise it causes a warning, unless it is empty or
-        purely descriptive, like ``note``.  If any cell is malformed, no row is executed.
+        rows up to and including that time are executed, and the clock advances to it.  An unknown column is skipped if
+        it is empty or listed in ``ignore``.  Any other unknown column is an error if it might change an order, and
+        otherwise causes a warning, unless it is purely descriptive, like ``note``.  If any cell is malformed, no row is
+        executed.
         """
         from matchengine.book import replays  # noqa: PLC0415 - NumPy is optional
 
@@ -544,7 +546,7 @@ def _compile_property(getter: Callable[[Any], Any]) -> None:
     setattr(OrderBook, getter.__name__, compiled)
 
 
-#: The implementation of the calls for a book that runs on the kernel.
+#: The class that implements a book's calls if its engine runs on the kernel, the compiled matching code.
 KernelCalls: type[PlainCalls[Any]]
 try:
     from matchengine.book import fast_calls

@@ -14,7 +14,7 @@ from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.types import ExecType, OrdStatus, Reason
 from matchengine.venue.client.order_constants import BUY, SELL
 
-#: These tables are indexed by the engine's numbers.
+#: These tables map the engine's numbers for sides, statuses and reasons to the values that the caller sees.
 NAMED_SIDES: Final = (None, BUY, SELL)
 STATUSES: Final = {int(each): cast("Status", word_for(each)) for each in OrdStatus}
 REASON_NAMES: Final = {int(each): each.name if each else None for each in Reason}
@@ -30,7 +30,7 @@ class Decoder:
         self.quantities = quantities.results(floats=floats)
 
     def client_id(self, account: int, number: int) -> int | str | None:
-        """The client order id as the caller supplied it, or None if the order has none."""
+        """The caller's client order id, or None if the order has none.  An id such as "7" comes back as an integer."""
         return (number if number < FIRST_TEXT else self._engine.text_id(account, number)) or None
 
     def unknown_order(self) -> Order[Any]:

@@ -53,8 +53,8 @@ class PlainCalls(Generic[Value]):
         self.half_ticks = shared_scale("half tick", 5 * instrument.tick_size, instrument.price_decimals + 1)
         self.commands = Commands(self.prices, self.quantities)
         self.decoder = Decoder(engine, self.prices, self.quantities, floats=floats)
-        #: The engine needs a client id for every order, so orders without one get consecutive numbers above FIRST_TEXT.
-        #: This is the last number used.
+        #: The last client id that the book made up.  The engine needs a client id for every order, so orders without
+        #: one get consecutive numbers above FIRST_TEXT, where a caller's integer ids cannot lie.
         self.last_unnamed = last_unnamed
         self.price_values: dict[int, Value] = self.decoder.prices
         self.quantity_values: dict[int, Value] = self.decoder.quantities

@@ -1,8 +1,8 @@
-"""The inner loops of a replay, over rows and over price levels.  ``fast_rows.pyx`` gives the same results.
+"""The inner loops of a replay, over rows and over price levels.  ``fast_rows.pyx`` is their compiled version.
 
-Rules of this file.  Before each row, the timed events that are due by the row's time are processed.  The engine's
-reports are returned without a header, and their ``command`` field holds the row number.  Reports of timed events get
-the number of the row that follows them.
+Rules of this file.  Before each row, the timed events that are due by the row's time, such as expiries, are processed.
+The engine's reports are returned without a header, and their ``command`` field holds the row number.  Reports of timed
+events get the number of the row that follows them.
 """
 
 from __future__ import annotations
@@ -55,7 +55,10 @@ class DepthWriter:
 
 
 class RowRunner:
-    """Executes the arrays of ``Rows``; all new orders must have ids.  A ``writer`` records the depth after each row."""
+    """Executes the commands of a ``Rows`` object, in which every new order must already have a client id.
+
+    If there is a ``writer``, it records the depth after each row.
+    """
 
     def __init__(
         self, engine: MatchingEngine, commands: Any, times: Any, attributes: Any, writer: DepthWriter | None

@@ -171,9 +171,9 @@ class Replay(msgspec.Struct, frozen=True, eq=False):
     ``trades`` has a NumPy array for each attribute of :class:`Trade`, and the ``row`` that caused the trade.  Its
     ``price`` and ``quantity`` are the nearest floats, and ``ticks`` and ``lots`` the exact numbers.  A side that is
     None becomes 0, and so does a client id that is None or a string.  If the table has string ids, however, all client
-    ids are strings, and None becomes "".  If the table has the column ``message``, so do the trades.  If the final
-    advance of the clock to ``until`` causes a trade, its ``row`` is one past the last executed row, and its message is
-    None.
+    ids are strings, and None becomes "".  If the table has the column ``message``, so do the trades.  If a timed
+    event, such as an auction's end, causes a trade, its ``row`` is the first row after the event.  For a trade in the
+    final advance of the clock to ``until``, that is one past the last executed row, and the message is None.
 
     ``order_ids`` has the id of each row's new order, or 0.  ``rejections`` has the reason for each row that was
     rejected.  Rows count from 0 in each replay, whatever index the table has.
@@ -186,7 +186,7 @@ class Replay(msgspec.Struct, frozen=True, eq=False):
     depth: Any = None
     #: The book's time at each row.
     times: Any = None
-    #: The table's column ``message``, if it has one.
+    #: The table's column ``message``, if it has one: the recorded market data message from which each row was made.
     messages: Any = None
     #: How many recorded executions the matching could not explain: the sum of the table's column ``unexplained``.
     unexplained: int = 0

@@ -37,7 +37,8 @@ _REPORT: Final = record_type(
 _REASON_NAMES: Final = {each.value: each.name for each in Reason}
 #: A float represents every integer below this exactly.
 _MAX_EXACT_FLOAT: Final = 2**53
-#: The most rows whose commands, and whose string ids, fit into one batch.  Ctrl-C takes effect between batches.
+#: How many rows are executed at a time.  Their commands fit into one batch, and their string ids into another.
+#: Ctrl-C takes effect between batches.
 _BATCH_ROWS: Final = MAX_COMMANDS
 #: A dummy header for bare reports, because the reporter expects a response and skips its header.
 _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
@@ -186,7 +187,7 @@ class _Outcomes:
         fills = reports.compress(kinds == ExecType.TRADE.value)
         self._fills += fills.view(np.uint8).data
         if self._texts is not None:
-            # Look up the string ids now, because the engine soon evicts the id of an order that has ended.
+            # Look up the string ids now, because later batches may make the engine evict the ids of finished orders.
             ids = zip(fills["account"].tolist(), fills["cl_ord_id"].astype(np.uint64).tolist(), strict=True)
             self._texts += [str(self._decoder.client_id(account, number) or "") for account, number in ids]
 

@@ -3,9 +3,9 @@
 The engine's reports carry no stop price, and the engine moves a trailing stop without any report.  The reporter fills
 these gaps by querying the engine.
 
-Rules of this file.  The last report about an open order shows the same state as a query.  The reporter must therefore
-get each command's response before the engine executes the next command.  ``fast_reading.pyx`` builds the same reports
-for responses that involve no stop.
+Rules of this file.  The last report about an open order shows the same state as ``OrderBook.order`` does.  The reporter
+must therefore get each command's response before the engine executes the next command.  ``fast_reading.pyx`` builds the
+same reports for responses that involve no stop.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Reporter:
         self._trailing: set[int] = set()
 
     def add(self, answer: bytes, time: int, command: CommandRecord | None = None) -> None:
-        """Turn the response to one command, or the concatenated notices of one clock advance, into reports.
+        """Turn the engine's response to one command, or to one advance of the clock, into reports.
 
         ``answer`` may be empty.  ``command`` supplies the stop price, which the engine no longer has if the stop was
         triggered at once.

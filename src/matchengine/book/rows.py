@@ -50,7 +50,7 @@ _TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandTyp
 _KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
 _ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
 _DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
-#: The time-in-force choices of a single call, plus "opening" and "close", which order files use.
+#: The time-in-force choices of a single call, plus "opening" and "close", which CSV files of order flow use.
 _TIMES_IN_FORCE: Final = arguments.TIMES_IN_FORCE | {
     "opening": arguments.TIMES_IN_FORCE["at-the-opening"],
     "close": arguments.TIMES_IN_FORCE["at-the-close"],
@@ -68,8 +68,9 @@ class Rows(msgspec.Struct, frozen=True, eq=False):
     steps: tuple[int, int, int, int]
     commands: Any
     times: Any
-    #: For each row, ``attributes`` holds the packed attribute record that precedes its command, and ``texts`` the
-    #: packed record of its string client id.  Each of these four arrays is None if the table has no such data.
+    #: The next four arrays have one entry per row, or are None if the table has no such data.  ``attributes`` holds the
+    #: packed attribute record that precedes the row's command, and ``texts`` the packed record of its string client id.
+    #: ``messages`` and ``unexplained`` hold the table's columns ``message`` and ``unexplained``.
     attributes: Any
     texts: Any
     messages: Any

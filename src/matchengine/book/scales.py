@@ -24,7 +24,8 @@ from matchengine.exchange.types import MAX_INT64
 #: An ``int``, ``str``, ``Decimal`` or ``float``, or a NumPy scalar.
 Number: TypeAlias = str | SupportsFloat
 
-#: How far, in steps, a float may be from a multiple.  The rounding error in a sum of prices is far smaller.
+#: The base tolerance: how far, in steps, a float may be from a whole number of steps.  The rounding error in a sum of
+#: prices is far smaller.  :func:`is_near` adds an allowance that grows with the value, for the float's own precision.
 FLOAT_SLACK: Final = 1e-6
 #: The largest tolerance, in steps.  A float so imprecise that it needs more is read as the decimal that it prints as.
 MAX_FLOAT_SLACK: Final = 0.01
