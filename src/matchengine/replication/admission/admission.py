@@ -15,7 +15,7 @@ logger = logging.getLogger(__name__)
 
 
 class Admission:
-    """All quotas of a node.  ``read_index`` performs a read barrier in the Raft group whose sessions are limited."""
+    """A node's quotas.  ``read_index`` performs a read barrier in the Raft group whose sessions are limited."""
 
     def __init__(self, config: NodeConfig, read_index: Callable[[], Awaitable[object]]) -> None:
         if not system.IS_LINUX and _sets_port_limits(config):

@@ -192,7 +192,7 @@ class Guard:
             await call.context.abort(code, text)
 
     async def enforce_deadlines(self) -> None:
-        """Start the timers of the calls that still wait for their request, until cancelled.
+        """Periodically start a timeout for each call that still waits for its request; runs until cancelled.
 
         Nearly all requests arrive immediately, and a timer for each call would be the most expensive part of the guard.
         """

@@ -1,9 +1,9 @@
 """Ends the connections of clients when the process has more resident memory than ``--memory``.
 
 No quota covers gRPC's own buffers: incomplete or unread requests, and responses that the client does not read.  These
-buffers grow with the number of calls, so the client with the most calls is disconnected first, and then all clients if
-that is not enough.  If the process is still too large, it needs the memory for itself, for example for the state.  The
-threshold for disconnecting clients is then raised above the current usage.
+buffers grow with the number of calls, so the client with the most calls and connections is disconnected first, and then
+all clients if that is not enough.  If the process is still too large, it needs the memory for itself, for example for
+the state.  The threshold for disconnecting clients is then raised above the current usage.
 """
 
 from __future__ import annotations

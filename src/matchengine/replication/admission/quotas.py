@@ -42,7 +42,7 @@ PAUSE_BURST_S: Final = 0.05
 COPY_SHARE: Final = 0.01
 #: The cap on the extra delay that ``COPY_SHARE`` imposes on the client, because a large copy is rare anyway.
 _MAX_COPY_DELAY_S: Final = 2.0
-#: A client that would have to wait longer for its next pause is refused.
+#: A client that would have to wait longer than this for its next pause is refused.
 MAX_PAUSE_DELAY_S: Final = 10.0
 
 

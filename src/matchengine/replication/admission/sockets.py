@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from matchengine.util import system
 
-#: Descriptors that are examined in one turn of the event loop; each takes about ten microseconds.
+#: How many descriptors are examined in one turn of the event loop; each takes about ten microseconds.
 _PER_TURN: Final = 20
 
 

@@ -145,8 +145,9 @@ class Ticket(Generic[A]):
 class ClientSession(Generic[C, A]):
     """One session with a cluster; at most ``window`` commands, or batches of them, may be unanswered.
 
-    ``watch``, if set, is called after every write to the stream and every response from it.  ``new_stream`` opens a
-    stream to the node at an address.  The first command opens the session, unless :meth:`open` has done so.
+    ``watch``, if set, is called after every response from the stream, and on a gRPC stream also after every write.
+    ``new_stream`` opens a stream to the node at an address.  The first command opens the session, unless :meth:`open`
+    has done so.
     """
 
     def __init__(
@@ -178,7 +179,8 @@ class ClientSession(Generic[C, A]):
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream
-        #: The number of callers that wait for a leader, including later commands that must not overtake them.
+        #: The number of callers in ``_wait_in_line``: unary calls that wait for a leader, and later commands, which
+        #: must not overtake them.
         self._waiting_in_line = 0
         self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
@@ -411,7 +413,10 @@ class ClientSession(Generic[C, A]):
         self.driver.end(reason)
 
     def begin_call(self) -> None:
-        """Register a call.  Raises RefusedError in another event loop, and StoppedError after :meth:`close`."""
+        """Register a call, so that :attr:`is_needed` stays true from now on.
+
+        Raises RefusedError in another event loop, and StoppedError after :meth:`close`.
+        """
         self._require_usable()
         self._has_had_calls = True
 
@@ -481,8 +486,8 @@ class ClientSession(Generic[C, A]):
     async def submit_when_ready(self, prepare: Callable[[], Prepared[C] | None]) -> asyncio.Future[A] | None:
         """Wait for room and for a leader, and only then ``prepare`` a command; the future gets its last response.
 
-        A queued command cannot be withdrawn.  So ``prepare`` runs as late as possible, and can omit the requests that
-        were cancelled during the wait, or return None.
+        Once queued, this command cannot be withdrawn.  So ``prepare`` runs as late as possible, and can omit the
+        requests that were cancelled during the wait, or return None.
         """
         await self.until_open()
         await self._room.acquire()

@@ -25,7 +25,7 @@ from matchengine.util.link_timeout import LinkTimeout
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
-#: The limit for an ``Appender``'s unanswered requests, whether sent or still queued.  The core keeps fewer in flight.
+#: The limit for an ``Appender``'s unanswered requests, whether sent or queued.  The Raft core keeps fewer in flight.
 MAX_WAITING: Final = 128
 
 

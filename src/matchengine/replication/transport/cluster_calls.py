@@ -15,7 +15,7 @@ import grpc
 from matchengine.replication.contracts.failures import CLUSTER_KEY, FailureReason, failure_metadata, read_cluster
 from matchengine.util import real_time
 
-#: Always served, because callers use this method to find out which cluster a node belongs to.
+#: This method is always served, because callers use it to find out which cluster a node belongs to.
 _STATUS: Final = "/matchengine.v1.Cluster/Status"
 #: The services through which a new node joins a cluster and learns the cluster's id.
 _JOINING: Final = ("/RaftTransport/", "/RaftAdmin/")

@@ -44,7 +44,7 @@ class _Endpoints:
         self.alive = weakref.WeakSet[object]()
         #: The endpoints that were alive when this process was forked.
         self._inherited: list[object] = []
-        #: Whether an endpoint was closed since the last fork.
+        #: Whether a channel was closed since ``_prepare_fork`` last collected garbage.
         self.may_have_garbage = False
         #: Whether the poller may have started since the last fork.
         self._is_poller_new = False

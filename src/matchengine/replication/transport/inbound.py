@@ -66,7 +66,7 @@ class PeerCall:
 
 
 class SnapshotCall(PeerCall):
-    """A call that is followed by a snapshot; ``first`` is the data in its first message."""
+    """An InstallSnapshot call; ``first`` is the snapshot data in its first message."""
 
     def __init__(
         self,
@@ -119,7 +119,7 @@ class SnapshotCall(PeerCall):
             if await self._copy(writer, meta.size) < meta.size:
                 raise WireError("short read")
             await writer.run(writer.commit)
-        except Exception as error:  # noqa: BLE001 - any error is reported to the peer and the core
+        except Exception as error:  # noqa: BLE001 - any error is reported to the peer and the Raft core
             return str(error) or type(error).__name__
         finally:
             writer.close()

@@ -163,7 +163,7 @@ class _Peer:
         self._loop = loop
         bulk = RaftTransportStub(for_cluster(link.bulk, cluster_id))
         self._urgent = RaftTransportStub(for_cluster(link.urgent, cluster_id))
-        # Keep waiting for late responses, because the core measures their delay to widen its timeouts.
+        # Keep waiting for late responses, because the Raft core measures their delay to widen its timeouts.
         late_s = latest_answer_s(timing)
         heartbeat_s = 2 * timing.heartbeat_timeout_ms / 1000
         self._appender = Appender(bulk, header, self._decode, reachability, late_s, loop)
@@ -271,7 +271,7 @@ class _Peer:
 
 
 def _is_too_old(request: Request, error: BaseException) -> bool:
-    """Whether the error shows that the peer does not support pre-votes, which HashiCorp's transport added in 1.6.
+    """Whether the error shows that the peer does not support pre-votes, which HashiCorp Raft added in 1.7.
 
     If this error counted as no response, no candidate could win a pre-vote while another server is down.  Counting it
     as a grant can at worst start an election that fails.

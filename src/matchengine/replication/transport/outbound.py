@@ -30,7 +30,11 @@ _ANSWER_S: Final = 300.0
 
 
 class SnapshotSender:
-    """Sends snapshots to one peer.  A transfer that times out restarts from scratch, so each retry gets more time."""
+    """Sends snapshots to one peer.
+
+    A transfer that times out restarts from scratch, and might never finish with the same timeout.  So the timeout grows
+    after it has expired.
+    """
 
     def __init__(self, stub: RaftTransportStub, header: pb.RPCHeader, open_snapshot: OpenSnapshot) -> None:
         self._stub = stub

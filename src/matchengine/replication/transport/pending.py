@@ -112,7 +112,7 @@ class Reachability:
         self._silent_since = self._logged_at = self._refused_since = None
 
     def complain(self, text: str) -> None:
-        """Log a failure once, although the core's retries repeat it; ``""`` clears the remembered failure."""
+        """Log a failure once, although Raft's retries repeat it; ``""`` clears the remembered failure."""
         if text and text != self._complaint:
             _logger.warning("%(complaint)s", {"complaint": text})
         self._complaint = text

@@ -1,4 +1,4 @@
-"""The RaftTransport service: passes the calls of peers to the core and returns its responses."""
+"""The RaftTransport service: passes the calls of peers to the Raft core and returns its responses."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _logger = logging.getLogger(__name__)
 
 
 class RaftTransportService(RaftTransportServicer):
-    """Passes requests to ``handler`` on the loop's thread, in the order in which each peer sent them.
+    """Passes requests to ``handler`` on the loop's thread; a pipeline's requests are passed in the order of sending.
 
     Responses contain ``server_id`` and ``address``.  ``create_sink`` is called on another thread for each incoming
     snapshot.  If the core fails a request, the call ends with status UNKNOWN and the error's text, as on HashiCorp's

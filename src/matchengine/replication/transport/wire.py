@@ -1,4 +1,4 @@
-"""Conversion between the core's messages and the protobuf messages of the Raft transport.
+"""Conversion between the Raft core's messages and the protobuf messages of the Raft transport.
 
 Every outgoing message has a header, because the Go nodes dereference the header without a check.  Incoming messages are
 validated before they reach the core.  An invalid message raises :class:`WireError`; for a request, the error's text is
@@ -60,7 +60,7 @@ def make_header(server_id: str, address: str) -> pb.RPCHeader:
 
 
 def decode_header(message: Any) -> tuple[str, str]:
-    """The id and the address of the sender, as in its request; either may be ``""``."""
+    """The sender's id and address, taken from its request; either may be ``""``."""
     if message is None:
         raise WireError("the request is malformed")
     if not message.HasField("rpc_header"):
@@ -68,7 +68,7 @@ def decode_header(message: Any) -> tuple[str, str]:
     header: pb.RPCHeader = message.rpc_header
     if not _OLDEST_PROTOCOL_VERSION <= header.protocol_version <= PROTOCOL_VERSION:
         raise WireError("operation not supported with current protocol version")
-    # Older nodes send their address only in the request's body, not in the header.
+    # Older HashiCorp nodes send their address only in the request's body, not in the header.
     address = header.addr or getattr(message, "leader", b"") or getattr(message, "candidate", b"")
     sender = _name("rpc_header.id", header.id)
     if "\0" in sender:
