@@ -66,7 +66,7 @@ class AssetTable:
     # --- instruments -------------------------------------------------------------------------
 
     def fitted(self, named: InstrumentAssets, instrument: Instrument) -> InstrumentAssets | None:
-        """``named`` with its conversion factors recomputed for an instrument's tick size and lot size.
+        """A copy of ``named`` with the factors that convert an instrument's lots and notionals into asset units.
 
         Returns None if an asset is unknown, or if a factor is fractional or too large.
         """

@@ -34,7 +34,9 @@ from matchengine.exchange.types import CommandType
 
 
 def only_commands(batch: bytes, wanted: Sequence[range]) -> bytes:
-    """A gateway's batch (kind 8) cut down to the ``wanted`` commands; any other input gives b"", a malformed batch.
+    """Cut a gateway's batch (KIND_TRADERS) down to the ``wanted`` commands.
+
+    For any other input, returns b"", which the exchange rejects as a malformed batch.
 
     All text client ids are kept, which is harmless: the exchange only records them.
     """
@@ -91,7 +93,8 @@ def _only_records(orders: bytes, is_kept: list[bool], kept_before: list[int]) ->
 def partial_answers(answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
     """For each range of commands, an answer with only their reports; None if it would exceed ``max_bytes``.
 
-    The ``answer`` is in chunks of whole reports, as the engine makes them.  Only the selected reports are copied.
+    The ``answer`` is in chunks of whole reports, as the engine makes them.  Only the selected reports are copied, and
+    their command positions count from the start of the range.  If ``answer`` is not of KIND_ORDERS, every item is None.
     """
     header = answer_header(answer[0])
     if header.kind != KIND_ORDERS:

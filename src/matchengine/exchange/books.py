@@ -108,7 +108,10 @@ class OpenOrders(Protocol):
         """Start executing ``batch`` (a header and complete command records) at this exchange time and log index."""
 
     def step(self, work: int) -> bool:
-        """Continue for about as long as the kernel needs for ``work`` commands and fills; True if the batch is done."""
+        """Execute the next part of the batch; returns True if the batch is done.
+
+        A step takes about as long as the kernel needs for ``work`` commands and fills.
+        """
 
     def finish(self) -> BatchOutcome:
         """End a completed batch, and return its outputs."""
@@ -148,8 +151,8 @@ class Books(OpenOrders, Protocol):
     ``seed`` seeds the hash tables.  ``is_recorded`` says whether outcomes include full reports and book updates.
 
     Between :meth:`begin` and :meth:`finish`, only :meth:`step` may be called.  While a generator is unfinished, no
-    method may be called.  If a method that changes the state raises, which only a failed allocation can cause, the
-    books are unusable.
+    method may be called.  If a method that changes the state raises, the books are unusable.  Only a failed allocation
+    or an invalid snapshot can cause that.
     """
 
     def __init__(self, level: int, seed: int, is_recorded: bool) -> None: ...
@@ -199,8 +202,9 @@ class Books(OpenOrders, Protocol):
     def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None:
         """Make the trading day of an instrument with a calendar end at ``time``, which is now or in the past.
 
-        With ``is_close``, the instrument closes too.  Snapshots do not store that flag, so a batch has to follow at
-        once.  That batch ends the day, or closes the instrument, before any other due event can cause a trade.
+        With ``is_close``, the instrument closes too, unless it is halted.  Snapshots do not store that flag, so a batch
+        has to follow at once.  That batch ends the day, or closes the instrument, before any other due event can cause
+        a trade.
         """
 
     def turn_back(self, time: int, by: int) -> Iterator[None]:
@@ -224,7 +228,7 @@ class Books(OpenOrders, Protocol):
         """The assets in which an account has a non-zero balance, free or locked, in any order."""
 
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
-        """(account, asset, free, locked, reserved) of every balance, in any order; some rows may be all zeros."""
+        """Every balance as (account, asset, free, locked, reserved), in any order; empty balances may be included."""
 
     def post(self, account: int, asset: int, free_change: int, reserved_change: int) -> None:
         """Change a registered account's balance.  The amount reserved for withdrawals is a part of ``locked``."""

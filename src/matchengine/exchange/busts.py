@@ -1,9 +1,11 @@
 """Trade busts: a trade is reversed by opposite postings, fees included.
 
-Rules of this file.  Past trades are not part of the replicated state, so the command carries the trade's two full
-reports; the state keeps only the ids of busted trades.  A bust does not undo triggered stops, the last price or the
-statistics.  It is booked completely or not at all.  From level 8 on, it cancels orders whose holds lock the funds that
-it has to take back, but only after checking that this frees enough.
+Rules of this file.  The replicated state does not record the parties or the fees of a past trade, so the command
+carries the trade's two full reports.  Of a bust, only the trade id is stored.  A bust does not undo triggered stops,
+the last price or the statistics.  It is booked completely or not at all.  From level 8 on, it cancels orders whose
+holds lock the funds that it has to take back, but only after checking that this frees enough.
+
+A party may have spent what it received.  The command can name a covering account (``cover``) to pay that shortfall.
 """
 
 from __future__ import annotations
@@ -96,7 +98,7 @@ class Busts:
         instruments, books = setting.instruments, setting.bookings.books
         fills, last_reports = (reports[:2], reports[2:]) if setting.is_fair else (reports, ())
         if setting.bookings.level < levels.RUNNING_FEES:
-            # Older nodes cannot read a report's fee rounding, so every node has to ignore it at this level.
+            # Older nodes cannot read a report's fee rounding, so all nodes ignore it below level RUNNING_FEES.
             fills = [replace(fill, fee_rounding=0) for fill in fills]
         if not _is_trade(fills, instruments, books) or not all(_is_of_order(each, fills) for each in last_reports):
             return MoneyOutcome(Reason.INVALID_TRADE)
@@ -318,11 +320,11 @@ class _Plan:
         self.to_free: Counter[tuple[int, int]] = Counter()
         self.refusal: MoneyOutcome | None = None
         self._trade, self._cover, self._setting = fills[0], cover, setting
-        # Whether the cover takes over the lots that a party cannot give back.  Not for a self-trade, whose account
-        # repays the cover in full instead.
+        # Whether the covering account takes over the lots that a party cannot give back.  In a self-trade it does not:
+        # the party repays it in full instead.
         self._is_taken_over = setting.is_fair and fills[0].account != fills[1].account
         self._planned: Counter[tuple[int, int]] = Counter()
-        #: Amounts that the cover has paid without receiving lots in return, by account and asset.
+        #: Amounts that the covering account has paid without receiving lots in return, by account and asset.
         self._lent: Counter[tuple[int, int]] = Counter()
         for report in _opposites(fills, cover, orders, setting):
             self.refusal = self.refusal or self._add(report)
@@ -352,7 +354,7 @@ class _Plan:
         return None
 
     def _missing(self, account: int, asset: int, needed: int) -> int:
-        """An account's shortfall against ``needed``, after planning to free the holds of its orders."""
+        """How much of ``needed`` an account lacks.  From level FAIR_BUSTS on, first plans to free its orders' holds."""
         missing = needed - self._free(account, asset)
         if missing > 0 and self._setting.is_fair:
             # Funds reserved for a withdrawal cannot be freed, because the bank may already have paid them out.
@@ -368,7 +370,7 @@ class _Plan:
         return self._setting.bookings.books.balance(account, asset).free + self._planned[account, asset]
 
     def _pay_cover(self, account: int, asset: int, amount: int) -> None:
-        """Pay ``amount`` to the covering account, or as much of it as the account has free."""
+        """Move ``amount`` from ``account`` to the covering account, but no more than ``account`` has free."""
         if self._cover is not None and (amount := min(amount, self._free(account, asset))):
             self._pay(account, self._cover, asset, amount)
 

@@ -130,6 +130,8 @@ def _misfit(record: msgspec.Struct, codes: str) -> ValueError:
 class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """The optional attributes of a new order, which travel in a separate record.
 
+    A REPLACE can carry the record too, with only a new ``stop_price``, and so can a CANCEL_ALL, with its delay.
+
     ``oco_leg`` is the ``cl_ord_id`` of the open order that becomes the other leg of an OCO pair.  ``flags`` contains
     :class:`AttributeFlag` bits.  The record has no spare bytes, so three fields have a second meaning, each with its
     own property: ``stop_price`` is the distance of a stop with a ``trail``, ``min_quantity`` is the activation price of
@@ -411,7 +413,7 @@ def batch_header(batch: bytes) -> BatchHeader:
 
 
 def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
-    """Return a batch of the concatenated ``records``.  A node accepts MAX_COMMANDS records, TERMS records included."""
+    """Return a batch of the concatenated ``records``.  A node accepts up to MAX_COMMANDS, counting TERMS records."""
     count, rest = divmod(len(records), COMMAND_BYTES)
     if rest:
         raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")
@@ -430,7 +432,7 @@ def unpack_batch(batch: bytes) -> list[CommandRecord]:
 
 
 class Definition(msgspec.Struct, frozen=True, gc=False):
-    """The instrument definition in a batch of kind 2; the sizes are in units of 10^-decimals."""
+    """The instrument definition in a batch of KIND_INSTRUMENT; the sizes are in units of 10^-decimals."""
 
     symbol: bytes
     price_decimals: int
@@ -570,13 +572,14 @@ def pack_listed(number: int, reason: int) -> bytes:
 
 
 def unpack_listed(answer: bytes) -> tuple[int, int]:
-    """(instrument number, reason) from a whole answer; the inverse of :func:`pack_listed`."""
+    """Read the instrument number and the reason that :func:`pack_listed` packed, given the whole answer."""
     number, reason = INSTRUMENT_ANSWER.unpack_from(answer, ANSWER_HEADER_BYTES)
     return number, reason
 
 
 # --- one field of many records -------------------------------------------------------------
-# These use strided views instead of a Python loop.  The views are in native byte order: x86 and ARM are little-endian.
+# Most of these use strided views instead of a Python loop.  The views have the native byte order, which on x86 and ARM
+# is little-endian, like the layout.
 
 #: Offsets in a command.
 _INSTRUMENT, _ACCOUNT, _INVALID, _CL_ORD_ID = 4, 8, 12, 16

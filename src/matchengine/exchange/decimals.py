@@ -40,17 +40,17 @@ MIN_MARK_DECIMALS: Final = 8
 
 
 def parse_price(instrument: Instrument, text: str) -> tuple[int, Reason]:
-    """(ticks, Reason.NONE), or (0, the first broken rule)."""
+    """Parse a price; returns (ticks, Reason.NONE), or (0, the reason why the text is invalid)."""
     return _parse(text, instrument.price_decimals, instrument.tick_size, _PRICE)
 
 
 def parse_quantity(instrument: Instrument, text: str) -> tuple[int, Reason]:
-    """(lots, Reason.NONE), or (0, the first broken rule)."""
+    """Parse a quantity; returns (lots, Reason.NONE), or (0, the reason why the text is invalid)."""
     return _parse(text, instrument.quantity_decimals, instrument.lot_size, _QUANTITY)
 
 
 def parse_amount(instrument: Instrument, text: str) -> tuple[int, Reason]:
-    """Parse a notional: (ticks times lots, Reason.NONE), or (0, the first broken rule)."""
+    """Parse a notional; returns (ticks times lots, Reason.NONE), or (0, the reason why the text is invalid)."""
     decimals = instrument.price_decimals + instrument.quantity_decimals
     return _parse(text, decimals, instrument.tick_size * instrument.lot_size, _QUANTITY)
 

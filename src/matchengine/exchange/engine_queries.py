@@ -102,7 +102,7 @@ class EngineQueries:
         return instrument
 
     def depth(self, instrument: int, levels: int) -> tuple[list[Level], list[Level]]:
-        """(bids, asks), each the best ``levels`` as (price, quantity, orders)."""
+        """The best ``levels`` price levels of each side, as (bids, asks); a level is (price, quantity, orders)."""
         self._known(instrument)
         return self._best_levels(instrument, Side.BUY, levels), self._best_levels(instrument, Side.SELL, levels)
 
@@ -324,7 +324,7 @@ class EngineQueries:
         return {asset: self._books.balance(account, asset) for asset in sorted(assets)}
 
     def all_balances(self) -> list[tuple[int, int, int, int, int]]:
-        """(account, asset, free, locked, reserved for withdrawals) of all balances that are not 0, sorted."""
+        """All non-zero balances, sorted, each as (account, asset, free, locked, reserved for withdrawals)."""
         return sorted(row for row in self._books.all_balances() if any(row[2:]))
 
     def funding_sources(self) -> dict[str, int]:

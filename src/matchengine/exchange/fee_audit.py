@@ -1,8 +1,8 @@
 """Checks the fee of each fill in an instrument with assets against the rate of its account.
 
-Rules of this file.  The audit shares no arithmetic with the books.  Reports do not show how an order's earlier fees
-were rounded, or whether a rebate was capped.  So a fee is checked to within one unit, and a rebate may be smaller than
-its rate implies.
+Rules of this file.  The audit takes the rates from the engine, but computes the fees with its own arithmetic.  Reports
+do not show how an order's earlier fees were rounded, or whether a rebate was capped.  So a fee is checked to within one
+unit, and a rebate may be smaller than its rate implies.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from matchengine.exchange.full_reports import FullReport, Liquidity, SettlementP
 from matchengine.exchange.money_audit import ImbalanceError
 from matchengine.exchange.types import WHOLE_RATE, CommandType, ExecType, Rule
 
-#: The kinds of batches that can change the fee mode or the maximum rate, or give an instrument a new number.
+#: The kinds of batches that can change an instrument's number, its maximum fee rate, or the asset of its fees.
 _DEFINITIONS: Final = (layout.KIND_INSTRUMENT, layout.KIND_INSTRUMENT_ASSETS, layout.KIND_SPOT_LISTING)
 _RATE_SETTINGS: Final = {
     *((CommandType.SET_LIMIT, limit) for limit in OWN_RATES),

@@ -1,8 +1,8 @@
 """The fee rates that an instrument allows, and those that an account is charged.
 
 Rules of this file.  An account's own rate is validated against the instrument when it is set.  The instrument's maximum
-rate and fee mode can change afterwards, so the rate is clamped again whenever it is charged.  Holds therefore cover
-every fee.
+rate, and the asset in which fees are paid, can change afterwards, so the rate is clamped again whenever it is charged.
+An order's hold (the funds locked for it) therefore always covers its fee.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Frozen accounts, from which no withdrawal or transfer takes money.
+"""Frozen accounts, which can neither withdraw money nor transfer it to another account.
 
 Rules of this file.  A withdrawal that was reserved before the freeze can still be posted, because that only records a
-payment that the bank has made.  A freeze does not stop trading; the account limit BLOCKED does that.
+payment that the bank has made.  A freeze does not stop transfers to or from the account's own futures wallet.  Nor does
+it stop trading; the account limit BLOCKED does that.
 """
 
 from __future__ import annotations

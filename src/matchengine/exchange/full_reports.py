@@ -2,7 +2,7 @@
 
 docs/specifications/layout.md describes the bytes.  A record begins with an ordinary report and :data:`HEAD`.  Optional
 parts follow in the order of their bits in ``parts``, except that the fee rounding and the futures part come last.  The
-books write the full reports about orders.
+books write most full reports, but the treasury and the clearing house write their own.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ _FUTURES_NUMBERS: Final = 6
 #: The bits of ``flags`` besides POST_ONLY.  WAITS marks an untriggered stop; SELF_TRADE_BITS hold the SelfTrade value.
 WAITS: Final = 1
 SELF_TRADE_BITS: Final = 7 * OrderFlag.SELF_TRADE
-#: The flags of a command that full reports repeat.
+#: The flags of a command that full reports repeat: self-trade prevention and post-only.
 CHOICES: Final = SELF_TRADE_BITS | OrderFlag.POST_ONLY
 
 #: ExecType (FIX 150) of a full report that answers an order status query.  Feeds never carry this type.
@@ -180,8 +180,8 @@ class FuturesPart(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True
     """The amounts that a futures report moves, and the account's state afterwards; ``flags`` has FuturesFlag bits.
 
     ``amount`` is the realised profit of a fill, or the amount of an event.  ``position`` is in lots, and ``mark``
-    has :func:`~.decimals.mark_decimals` decimals.  The other sums are in the smallest unit of ``asset``.  In a report
-    without an instrument, the only sums are ``amount``, ``wallet`` and ``cross_wallet``.
+    has :func:`~.decimals.mark_decimals` decimals.  All amounts of money are in the smallest unit of ``asset``.  In a
+    report without an instrument, the only amounts that are set are ``amount``, ``wallet`` and ``cross_wallet``.
     """
 
     flags: int = 0

@@ -41,7 +41,7 @@ from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind
 
 #: The maximum number of funding sources, which are never removed.  ``AUTO_SOURCE`` can be added beyond this limit.
 MAX_SOURCES: Final = 8192
-#: The limit below the level ``MORE_SOURCES``, where ``AUTO_SOURCE`` is not exempt.
+#: The maximum number of sources below the feature level ``MORE_SOURCES``.  It applies to ``AUTO_SOURCE`` too.
 MAX_EARLIER_SOURCES: Final = 4096
 #: The source of requests that specify none.  Clients cannot choose numbers for it, so automatic and explicit numbers
 #: never collide.
@@ -290,7 +290,10 @@ class Funding:
         return outcome
 
     def _repeated(self, request: FundingRequest, if_other: Reason) -> MoneyOutcome | None:
-        """The remembered outcome for a retry; ``if_other`` if a different request used the number; None if unknown."""
+        """The remembered outcome for a retry, or None if nothing is remembered for its number.
+
+        If a different request used the number, the result is a refusal with the reason ``if_other``.
+        """
         record = self._remembered.get(_key(request))
         if record is None:
             return None
