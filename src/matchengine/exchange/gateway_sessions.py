@@ -37,7 +37,7 @@ _SESSION: Final = Struct("<5Q")
 _DATED_SESSION: Final = Struct("<7Q")
 #: Added to the action of a change whose session is in the long form.
 _DATED: Final = 0x80
-#: action, length of the name; the name follows.
+#: The start of a packed change: its action, and the length of the session's name, which follows.
 _HEAD: Final = Struct("<BB")
 #: The first command record that belongs to a change, and how many there are.
 _RECORDS: Final = Struct("<HH")
@@ -72,7 +72,7 @@ class GatewaySession(NamedTuple):
     reported: int = 0
     #: When the sequence numbers started, in nanoseconds since 1970; 0 if unknown.
     began: int = 0
-    #: The id of the cluster in which the numbers were stored.  A restore gives the cluster a new id.
+    #: The id of the cluster in which the numbers were stored.  Restoring a backup gives the cluster a new id.
     cluster: int = 0
 
     @property
@@ -92,7 +92,7 @@ class SessionChange(NamedTuple):
     session: GatewaySession = _NO_SESSION
 
 
-#: (the first command record that belongs to a change, the number of such records, the change).
+#: A change inside a batch of orders: the first command record that belongs to it, how many do, and the change itself.
 OrderedChange: TypeAlias = tuple[int, int, SessionChange]
 
 
@@ -109,7 +109,7 @@ def read_answer(answer: bytes) -> list[GatewaySession]:
 
 
 def pack_ordered_changes(changes: Sequence[OrderedChange]) -> bytes:
-    """Pack the session changes that follow the command records in a batch of kind 7."""
+    """Pack the session changes that follow the command records in a KIND_SESSION_ORDERS batch."""
     parts = [_RECORDS.pack(first, count) + _pack_change(change) for first, count, change in changes]
     return _COUNT.pack(len(parts)) + b"".join(parts)
 
@@ -145,7 +145,7 @@ class GatewaySessions:
         return dict(sorted(self._sessions.items()))
 
     def execute(self, batch: bytes, count: int, level: int) -> list[bytes] | None:
-        """Apply the changes in a batch of kind 6; returns the packed sessions, or None if the batch is malformed."""
+        """Apply the changes in a KIND_SESSIONS batch; returns the packed sessions, or None if it is malformed."""
         try:
             changes, end = _read_changes(batch, BATCH_HEADER_BYTES, count, level)
         except ValueError:
@@ -248,7 +248,7 @@ def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[Se
 
 
 def split_session_orders(batch: bytes, count: int, level: int) -> tuple[bytes, list[OrderedChange], bytes]:
-    """Split a batch of kind 7 into its ``count`` command records, its session changes and its text client ids.
+    """Split a KIND_SESSION_ORDERS batch into its ``count`` command records, session changes and text client ids.
 
     Raises ValueError for a malformed batch.
     """

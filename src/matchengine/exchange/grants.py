@@ -37,7 +37,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, UNLIMITED_REVOCATIONS
 from matchengine.exchange.types import CommandType, Reason
 
-#: The first and the last account.
+#: A range of accounts, given by its first and its last account.
 AccountRange: TypeAlias = tuple[int, int]
 
 #: The prefix of a trader's client name; the trader's name follows, up to a slash.
@@ -50,7 +50,7 @@ LAST_ACCOUNT: Final = 2**32 - 1
 MAX_RANGES: Final = 16_384
 MAX_SPLIT_RANGES: Final = 2 * MAX_RANGES
 
-#: 1 to grant, 0 to revoke; the length of the trader's name, which follows.
+#: The start of a KIND_GRANTS body: 1 to grant or 0 to revoke, and the length of the trader's name, which follows.
 _HEAD: Final = Struct("<BB")
 #: A trader's share of a batch: the number of its command records, and the length of its name, which follows.
 _SHARE: Final = Struct("<HB")
@@ -59,7 +59,7 @@ _SHARE: Final = Struct("<HB")
 _ANY_SHARE: Final = b"(?s)(..)(%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
 #: Size limit of the cache of (trader, account) pairs that are known to be granted.
 _MAX_REMEMBERED: Final = 65_536
-#: The first bytes of a batch of kind 8, which a gateway sends for traders: version, kind and the reserved bytes.
+#: The first bytes of a KIND_TRADERS batch, which a gateway sends for traders: version, kind and the reserved bytes.
 _FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))
 _RANGE: Final = Struct("<II")
 _COUNT: Final = Struct("<I")

@@ -23,7 +23,7 @@ _LAST_SYMBOL_CHARACTER = 0x7E
 _LISTING = 3
 _MAX_EARLIER_INSTRUMENTS: Final = 4096
 
-#: (multipliers, divisors), each indexed by :class:`Unit`, that convert a value into another instrument's units.
+#: The multipliers and divisors that convert a value into another instrument's units, each indexed by :class:`Unit`.
 Ratios: TypeAlias = tuple[list[int], list[int]]
 
 
@@ -38,7 +38,7 @@ class Instrument(msgspec.Struct, frozen=True, gc=False):
     lot_size: int
 
     def pack(self) -> bytes:
-        """The definition as in the body of a kind-2 batch."""
+        """The instrument's packed definition, which is the body of a KIND_INSTRUMENT batch."""
         symbol = self.symbol.encode()
         return (
             INSTRUMENT.pack(self.price_decimals, self.quantity_decimals, len(symbol), 0, self.tick_size, self.lot_size)

@@ -148,10 +148,10 @@ MAX_DECIMALS: Final = 18
 #: Instruments are numbered from 1 up to this at the newest level.
 MAX_INSTRUMENTS: Final = 1_048_576
 
-#: From level 1 on, an order from a new account is rejected once this many accounts exist.
+#: Maximum number of accounts.  From level 1 on, an order from a new account is rejected once this many exist.
 MAX_ACCOUNTS: Final = 1_048_576
 
-#: Body of a kind-2 answer: instrument number (from 1; 0 = rejected), reason.
+#: Body of the answer to a KIND_INSTRUMENT batch: instrument number (from 1; 0 = rejected), reason.
 INSTRUMENT_ANSWER: Final = Struct("<II")
 
 
@@ -159,7 +159,7 @@ class NewerLayoutError(Exception):
     """A batch has a layout version above :data:`VERSION`; executing it by older rules would make replicas differ."""
 
 
-#: The expected header and command count of a batch of 1 to 16 orders, by the batch's size in bytes.
+#: The expected header and record count of a KIND_ORDERS batch with 1 to 16 records, by the batch's size in bytes.
 _FEW_ORDERS: Final = {
     BATCH_HEADER.size + count * COMMAND.size: (BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, count), count)
     for count in range(1, 17)
@@ -167,6 +167,6 @@ _FEW_ORDERS: Final = {
 
 
 def few_orders(batch: bytes) -> int:
-    """The number of commands in a well-formed batch of 1 to 16 orders; 0 for any other bytes."""
+    """The number of records in a well-formed KIND_ORDERS batch that has 1 to 16 of them; 0 for any other bytes."""
     found = _FEW_ORDERS.get(len(batch))
     return found[1] if found and batch.startswith(found[0]) else 0

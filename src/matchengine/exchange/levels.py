@@ -10,7 +10,7 @@ from typing import Final
 
 #: The highest level that this version can execute.
 NEWEST_LEVEL: Final = 13
-#: The lowest level that the kernel executes.  The reference book executes all.
+#: The lowest level that the kernel executes.  The reference book executes every level.
 KERNEL_LEVEL: Final = 6
 
 #: The attributes record, stops, icebergs, FOK, GTD, DAY, post-only, minimum quantity and self-trade prevention.
@@ -25,7 +25,8 @@ RULES_AND_LIMITS: Final = 2
 LINKED_ORDERS: Final = 2
 #: An iceberg's quantity is at most ``MAX_PARTS`` times its display quantity.
 BOUNDED_ICEBERGS: Final = 2
-#: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could; such accounts cannot trade.
+#: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could add one, and from this level on
+#: such an account's new orders are rejected.
 BOUNDED_ACCOUNTS: Final = 2
 CANCEL_TIMERS: Final = 2
 TEXT_IDS: Final = 2
@@ -110,8 +111,8 @@ STOP_AMENDMENTS: Final = 7
 ATTRIBUTE_FLAGS: Final = 7
 #: Market orders take part in auctions.
 MARKET_AUCTIONS: Final = 7
-#: A bust cancels orders to free the funds it needs, lets a covering account take over lots, and reports the current
-#: state of the orders.
+#: A bust cancels orders to free the funds that it needs, and reports the current state of the trade's two orders.  An
+#: account that covers a party's shortfall takes over the missing lots at the trade price.
 FAIR_BUSTS: Final = 8
 FREEZES: Final = 8
 
@@ -120,13 +121,14 @@ FREEZES: Final = 8
 SCHEDULED_UNCROSSINGS: Final = 8
 #: The maximum number of funding sources is doubled, and the source ``auto`` is accepted even beyond it.
 MORE_SOURCES: Final = 8
-#: Calendars have phases by date and by weekday.  Every leader has to understand them, to compute the next instants.
+#: Calendars have phases by date and by weekday.  This needs a level because the leader computes a calendar's upcoming
+#: phase changes, and any node may become the leader.
 SPECIAL_DAYS: Final = 8
 #: An order's fee is rounded as a running total instead of per fill, and its hold as a whole instead of per lot.  In
 #: instruments without assets, fees are summed without rounding.
 RUNNING_FEES: Final = 8
-#: In auctions and at a band, a market buy counts only for the quantity that its account can afford, and it is never
-#: stopped for lack of funds while it can pay.
+#: In an auction, a market buy counts only for the quantity that its account can afford.  A market buy that cannot
+#: afford one lot starts no volatility auction.  Funds for a minimum quantity are checked at the prices on offer.
 PAYABLE_ORDERS: Final = 8
 #: A REPLACE can keep the order's self-trade prevention and post-only.
 KEPT_CHOICES: Final = 8
@@ -148,14 +150,15 @@ FUTURES: Final = 10
 #: In a contract: limits on size and open orders do not stop an order that closes a position at once, the position limit
 #: counts the open position, no trade causes a loss that the wallet cannot pay, and each funding payment is made once.
 #: An order with ENDS_WITH_POSITION requires an open position, and an account has a cancel timer per contract.  A
-#: SET_MARK can name the pinned mark that it replaces.
+#: SET_MARK can name the mark price that it replaces, and is then ignored if an operator has set a different one.
 FAIR_CONTRACTS: Final = 11
 
 #: Deposits, transfers and withdrawals can form a group, of which all or none are executed.
 FUNDING_GROUPS: Final = 12
 #: One log entry lists an instrument and sets its assets.
 LISTING_WITH_ASSETS: Final = 12
-#: New positions total their base-asset fees, and new futures wallets total the money that did not come from trading.
+#: A new position keeps the total of its fees in the base asset.  A new futures wallet keeps the total of its net
+#: transfers and of the fees that it has collected.
 PROFIT_TOTALS: Final = 12
 #: Each instrument keeps its latest trades, for their median price.
 MEDIAN_PRICES: Final = 12

@@ -193,8 +193,8 @@ class MatchingEngine(EngineQueries):
     ) -> BatchExecution:
         """Begin to execute a batch in steps, with the same errors and the same answer as :meth:`execute`.
 
-        Until the last step no other method may be called, because a command may be executed only in part.  If an
-        execution is not finished, only :meth:`restore` makes the engine usable again.
+        Call the result's ``step`` until it returns the answer.  Until then, do not use the engine, because a command
+        may be half executed.  If an execution is abandoned, only :meth:`restore` makes the engine usable again.
 
         With ``granted``, a report is in the answer only if its account is in these ranges or sent the command.  The
         answer to an operator's batch of rules is never filtered.
@@ -335,7 +335,7 @@ class MatchingEngine(EngineQueries):
         allowed = _SETTINGS_AND_CANCEL if self._level >= levels.OPERATOR_CANCEL else _SETTINGS
         if self.futures.markets:
             allowed = _SETTINGS_WITH_FUTURES
-        # ``strip`` removes every byte exactly if all the command types are allowed.
+        # Each byte is a command type, so ``strip`` leaves nothing if and only if all the types are allowed.
         return self._level >= levels.RULES_AND_LIMITS and not command_types(batch[BATCH_HEADER_BYTES:]).strip(allowed)
 
     def _administer(self, batch: bytes, kind: int, count: int, index: int) -> Generator[None, None, BatchOutcome]:
@@ -409,12 +409,12 @@ class MatchingEngine(EngineQueries):
         return updates
 
     def take_sequences(self) -> list[tuple[int, int, int]]:
-        """(instrument, old sequence, new sequence) for each book that the last batch advanced, if ``is_recorded``."""
+        """The books that the last batch advanced, as (instrument, old sequence, new sequence), if ``is_recorded``."""
         sequences, self._outcome.sequences = self._outcome.sequences, []
         return sequences
 
     def take_phases(self) -> list[tuple[int, int]]:
-        """(instrument, new phase) for each phase change in the last batch; empty unless ``is_recorded``."""
+        """The last batch's phase changes, as (instrument, new phase); empty unless ``is_recorded``."""
         phases, self._outcome.phases = self._outcome.phases, []
         return phases
 
@@ -551,7 +551,7 @@ class MatchingEngine(EngineQueries):
         self._is_changing = False
 
     def _change_over(self) -> Generator[None, None, None]:
-        """Move the state from the reference book into a kernel, as a snapshot would."""
+        """Move the state from the reference book into a kernel, by writing and loading a snapshot."""
         kernel = self._new_books(self._level)
         _, _, futures = yield from _load(kernel, ExchangeSnapshotReader(self._snapshot()))
         self._earlier_reasons.update(self._books.reasons())
@@ -563,7 +563,7 @@ class MatchingEngine(EngineQueries):
 
         Exchange time itself is not hashed.  So the same commands give the same hash however they were batched and
         timestamped, unless they use features that depend on time, such as expiries, schedules, rate limits or
-        contracts.
+        contracts.  The other exception is a full table of text client ids, because old ids are evicted once per batch.
         """
         return self.begin_state_hash()()
 

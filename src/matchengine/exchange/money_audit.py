@@ -25,7 +25,7 @@ from matchengine.exchange.types import (
     Trail,
 )
 
-#: account, asset, free, locked, reserved
+#: One balance: account, asset, free amount, locked amount, and the part of the locked amount reserved for withdrawals.
 BalanceRow: TypeAlias = tuple[int, int, int, int, int]
 
 #: 100 % in hundredths of a percent, the unit of a trailing stop's distance if that is a percentage.

@@ -37,7 +37,7 @@ ASSET: Final = struct.Struct("<16sB")
 NAMING: Final = struct.Struct("<IIIIIB")
 #: kind, asset, account, other account, number, amount, source
 REQUEST: Final = struct.Struct("<B3xIIIQ16s16s")
-#: has a covering account, that account
+#: The start of a bust: whether an account covers shortfalls, and that account's number.
 _COVER: Final = struct.Struct("<B3xI")
 #: is_frozen, account
 _FREEZE: Final = struct.Struct("<?3xI")
@@ -128,8 +128,9 @@ def unpack_naming(body: bytes) -> AssetNaming:
 class FundingRequest(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """A deposit, a transfer to ``other_account``, or a step of a withdrawal; ``kind`` is a :class:`MovementKind`.
 
-    ``number`` is the source's next sequence number, starting at 1; 0 means: use whichever number is next.
-    WITHDRAWAL_POSTED and WITHDRAWAL_VOIDED carry only the source and the number of the reservation.
+    ``source`` names the origin of the request, such as a payment system.  ``number`` is the source's next sequence
+    number, starting at 1, or 0 to use whichever number is next.  WITHDRAWAL_POSTED and WITHDRAWAL_VOIDED carry only the
+    source and the number of the reservation.
     """
 
     kind: int

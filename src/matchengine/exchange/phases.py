@@ -24,7 +24,8 @@ class AcceptedOrders(msgspec.Struct, frozen=True):
     market_times_in_force: frozenset[TimeInForce]
 
 
-#: The order types that can wait for an auction.  Below level 7, a market order trades at once or is cancelled.
+#: The order types that can wait for an auction.  Market orders are left out: below level 7 they cannot wait, and from
+#: level 7 on ``market_times_in_force`` decides.
 _WAITING: Final = frozenset({OrdType.LIMIT, OrdType.STOP, OrdType.STOP_LIMIT})
 _LASTING: Final = frozenset({TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD})
 _AT_ONCE: Final = _LASTING | {TimeInForce.IOC, TimeInForce.FOK}

@@ -20,7 +20,7 @@ MAX_RECENT_TRADES: Final = 100
 #: trades push the placeholder out.
 UNKNOWN_TRADES: Final = 0
 
-#: The id, the price and the quantity.
+#: A trade's id, price and quantity.
 RecentTrade: TypeAlias = tuple[int, int, int]
 
 

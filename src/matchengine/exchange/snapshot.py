@@ -10,7 +10,7 @@
                  | limits | positions | client ids | instruments' assets | balances | grants | calendars | treasury
                  | steps | unseen | orders of each instrument | waiting stop orders of each instrument | endings
                  | trailing stops of each instrument
-    definition = as in the body of a kind-2 batch
+    definition = the body of a KIND_INSTRUMENT batch
     sequences  = (i64 sequence | i64 last price | trades) of each instrument | u32 accounts | account*
     trades     = u32 trades | (u64 trade id | i64 price | i64 quantity)*, the oldest first; from format 13 on
     account    = u32 account | i64 sequence, in the order in which the accounts were registered
@@ -22,11 +22,11 @@
                  where both are 0; holds are recomputed from the orders
     grants     = u32 traders | (u8 1 | u8 length | name | u32 ranges | (u32 first | u32 last account)*)*, by name
     calendars  = see :mod:`matchengine.exchange.calendars`; from format 8 on
-    treasury   = u32 assets | (as in a kind-9 batch | i128 total)* | u32 sources | (name | u64 next number)*
+    treasury   = u32 assets | (a KIND_ASSET body | i128 total)* | u32 sources | (name | u64 next number)*
                  | u32 open withdrawals | request* | u32 remembered | (request | outcome)*, all the oldest first, with
                  the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
                  | u32 frozen accounts | u32 account*, rising; the frozen accounts from format 9 on
-    steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
+    steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*, the ranges of the tick tables
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
     block      = u16 orders | u16 terms | order* | terms*
@@ -66,8 +66,9 @@ rounded up.  In the ``parts`` of a recorded order, the bit with the value 16 mea
 order's fills is unknown.
 
 The state hash covers ``state``, plus ``sessions`` if a session was ever claimed, and ``futures`` if a contract is
-listed.  It leaves out time, statistics and ``recorded``, so batching and timestamps affect it only through features
-that depend on time, such as expiries, schedules, rate limits and contracts.
+listed.  It leaves out time, statistics and ``recorded``, so batching and timestamps affect it in only two ways: through
+features that depend on time, such as expiries, schedules, rate limits and contracts, and through the eviction of old
+text client ids, which happens once per batch.
 """
 
 from __future__ import annotations
@@ -194,7 +195,7 @@ def bounded_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 class ExchangeSnapshotReader:
-    """Reads a snapshot and validates everything but client ids and orders; raises ValueError for invalid data.
+    """Reads a snapshot and validates all but its client ids, orders and futures; raises ValueError for invalid data.
 
     The constructor reads everything before ``sequences``.  Call the methods in the order of the sections, and exhaust
     each iterator.  An iterator is empty if the snapshot's level does not have its section.
@@ -263,7 +264,7 @@ class ExchangeSnapshotReader:
         return table
 
     def books(self) -> Iterator[tuple[int, int, list[RecentTrade]]]:
-        """(sequence, last price, latest trades) of each instrument; the numbers are 0 at level 0."""
+        """Each instrument's sequence, last price and latest trades; the numbers are 0 at level 0."""
         for _ in range(self._instruments):
             sequence, last_price = self._unpack(_BOOK) if self.level >= levels.SEQUENCES else (0, 0)
             if not 0 <= sequence <= _MAX_COUNT or last_price < 0:
@@ -278,7 +279,7 @@ class ExchangeSnapshotReader:
             yield trade_id, price, quantity
 
     def accounts(self) -> Iterator[tuple[int, int]]:
-        """(account, sequence), in the order in which the accounts were registered."""
+        """Each account with its sequence, in the order in which the accounts were registered."""
         # Setting a limit registers an account before its first report, so its sequence may still be 0.
         least = 0 if self.level >= levels.RULES_AND_LIMITS else 1
         for account, sequence in self._records(ACCOUNT, levels.SEQUENCES):
@@ -288,7 +289,7 @@ class ExchangeSnapshotReader:
             yield account, sequence
 
     def rules(self) -> Iterator[tuple[int, int, int]]:
-        """(instrument, rule, value) of all rules that are not 0."""
+        """All rules that are not 0, as (instrument, rule, value)."""
         seen = set()
         for instrument, rule, value in self._records(RULE, levels.RULES_AND_LIMITS):
             if not 0 < instrument <= self._instruments or not self._can_be_rule(rule, value):
@@ -303,7 +304,7 @@ class ExchangeSnapshotReader:
         return rule not in (Rule.PRICE_STEP, Rule.END_DAY) and is_rule_value(rule, value, self.level)
 
     def timers(self) -> Iterator[tuple[int, int]]:
-        """(account, time) of all cancel timers, the earliest first."""
+        """All cancel timers, as (account, time), the earliest first."""
         seen, last = set(), 1
         for account, time in self._records(ACCOUNT, levels.CANCEL_TIMERS):
             if account not in self._accounts or time < last or account in seen:
@@ -313,7 +314,7 @@ class ExchangeSnapshotReader:
             yield account, time
 
     def limits(self) -> Iterator[tuple[int, int, int]]:
-        """(account, limit, value) of the account-wide limits, except ORDERS, which goes into ``order_counts``."""
+        """The account-wide limits, as (account, limit, value).  ORDERS goes into ``order_counts`` instead."""
         seen = set()
         for account, limit, value in self._records(LIMIT, levels.RULES_AND_LIMITS):
             key = account << 32 | limit
@@ -329,7 +330,7 @@ class ExchangeSnapshotReader:
             yield account, limit, value
 
     def positions(self) -> Iterator[tuple[int, int, Position]]:
-        """(account, instrument, position) of all positions."""
+        """All positions, as (account, instrument, position)."""
         seen = set()
         for account, instrument, *fields in self._records(position_layout(self.level), levels.RULES_AND_LIMITS):
             limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
@@ -363,7 +364,7 @@ class ExchangeSnapshotReader:
         return read_blocks(self._reader.take) if self.level >= levels.TEXT_IDS else iter(())
 
     def instrument_assets(self) -> Iterator[tuple[int, InstrumentAssets]]:
-        """(instrument, assets) of all instruments that have them."""
+        """The instruments that have assets, as (instrument, assets)."""
         last = 0
         for instrument, base, quote, account, is_received, max_fee, *packed in self._records(ASSETS, levels.BALANCES):
             per_lot, per_amount = units = [int.from_bytes(each, "little") for each in packed]
@@ -376,7 +377,7 @@ class ExchangeSnapshotReader:
             yield instrument, InstrumentAssets(base, quote, per_lot, per_amount, bool(is_received), max_fee, account)
 
     def balances(self) -> Iterator[tuple[int, int, int, int]]:
-        """(account, asset, free, reserved) of all balances."""
+        """All balances, as (account, asset, free, reserved)."""
         last = 0, 0
         for account, asset, *packed in self._records(BALANCE, levels.BALANCES):
             free, reserved = (int.from_bytes(each, "little") for each in packed)
@@ -401,7 +402,7 @@ class ExchangeSnapshotReader:
             load(self._reader.take, self.last_trade_id)
 
     def steps(self) -> Iterator[tuple[int, int, int]]:
-        """(instrument, from price, step) of all tick tables, in rising order."""
+        """The ranges of all tick tables, as (instrument, first price, tick size), in ascending order."""
         # Start values that accept any first range: no price is below 0, and every price is a multiple of 1.
         last, ranges, last_start, last_step = 1, 0, -1, 1
         for instrument, start, step in self._records(STEP, levels.TICK_TABLES):
@@ -427,7 +428,7 @@ class ExchangeSnapshotReader:
             yield self._reader.take(count * hidden_layout(self.level).size)
 
     def orders(self) -> Iterator[tuple[int, bytes, bytes]]:
-        """(instrument, order records, terms records) of every block of the books."""
+        """Every block of displayed orders, as (instrument, order records, terms records)."""
         return self._orders(from_level=0)
 
     def stops(self) -> Iterator[tuple[int, bytes, bytes]]:
@@ -459,7 +460,7 @@ class ExchangeSnapshotReader:
             yield self._reader.take(size)
 
     def _counts(self, from_level: int) -> Iterator[tuple[int, int]]:
-        """(records, terms) of each block, up to the first that is not full; nothing below ``from_level``."""
+        """Each block's counts of records and terms, up to the first one that is not full; none below ``from_level``."""
         count = _ORDERS_PER_BLOCK if self.level >= from_level else 0
         while count == _ORDERS_PER_BLOCK:
             count, terms = self._unpack(_COUNTS)

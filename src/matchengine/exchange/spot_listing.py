@@ -1,6 +1,6 @@
 """The batch that lists an instrument together with its assets, so that no unfunded order can arrive in between.
 
-body = u8 may relist | the record of kind 10, whose instrument is ignored | the definition, as in kind 2
+body = u8 may relist | a KIND_INSTRUMENT_ASSETS body, whose instrument is ignored | a KIND_INSTRUMENT body
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class SpotListing(msgspec.Struct, frozen=True, gc=False):
         if listed is not None and books.rule(listed.number, Rule.PHASE) != Phase.DELISTED:
             is_repeat = listed.pack() == self.definition and books.assets(listed.number) == wanted
             return listed.number if is_repeat else 0, Reason.DUPLICATE_INSTRUMENT
-        # A late retry must not reopen a market that has been settled.
+        # A late retry must not reopen a market that has since been delisted.
         if listed is not None and not self.may_relist:
             return 0, Reason.INSTRUMENT_DELISTED
         if isinstance(wanted, Reason):

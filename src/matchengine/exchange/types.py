@@ -127,7 +127,8 @@ class FuturesFlag(IntEnum):
     #: Only in commands: restrict an amendment or a cancel to orders in the book, or to conditional orders.
     ONLY_BOOK = 16
     ONLY_CONDITIONAL = 32
-    #: Only in reports: the order is conditional or a liquidation, and the account uses isolated margin or hedge mode.
+    #: The last four appear only in reports.  They mark a conditional order, a liquidation order, a position with
+    #: isolated margin, and an account in hedge mode.
     CONDITIONAL = 64
     LIQUIDATION = 128
     ISOLATED = 256
