@@ -1,8 +1,8 @@
 """Detects a leader whose disk is much slower than the other voters' disks, so that it can step down.
 
 A server applies only entries that are on its own disk, so clients wait for the leader's disk even if a quorum is
-faster.  Slow writes widen the server's timeouts (``pace.py``), so a disk that degrades gradually would never exceed
-them.  This comparison therefore uses the fixed election timeout of the timing profile.
+faster.  Slow writes widen the server's timeouts (``pace.py``), so a disk that degrades gradually would exceed them
+only once they are at their widest.  This comparison therefore uses the fixed election timeout of the timing profile.
 """
 
 from __future__ import annotations

@@ -70,8 +70,8 @@ class Installer:
         running = self._running
         if running is None:
             return True
-        # A deposed leader's transfer is aborted, because its bytes may never arrive in full.  But once the log is being
-        # reset, the installation finishes without that leader, so the new leader has to retry.
+        # A deposed leader's snapshot is abandoned, because its bytes may never arrive in full.  But once the log is
+        # being reset, the installation finishes without that leader, so the new leader has to retry.
         if running.write or running.request.term >= request.term:
             return False
         self._core.outbox.fail(running.token, "the leader of a later term sends a snapshot")
@@ -101,8 +101,8 @@ class Installer:
     def _install(self, token: int, request: InstallSnapshot) -> None:
         """Keep the log if it contains the snapshot's last entry; otherwise replace it with the snapshot."""
         core, snapshot = self._core, request.snapshot
-        # By the Log Matching Property, the entries up to that one are the leader's.  Later entries must be kept,
-        # because they may have been counted towards a quorum.
+        # By the Log Matching Property, our log equals the leader's up to the snapshot's last entry.  Later entries must
+        # be kept, because they may have been counted towards a quorum.
         if core.log.matches(snapshot.index, snapshot.term):
             advance_commit(core, snapshot.index)
             core.respond(token, InstallSnapshotResponse(core.term, True), snapshot.index)

@@ -206,7 +206,7 @@ class Leadership:
             progress.is_spare = not progress.is_voter
 
     def _mark_spares(self) -> None:
-        # Defer nothing during a transfer: commands are refused until the target has caught up.
+        # No voter is spare during a transfer: commands are refused until it ends, so the target must catch up quickly.
         if self.transfer is None:
             mark_spares(self._voters, self._followers_needed)
 
@@ -303,7 +303,7 @@ class Leadership:
             self._confirm_reads()
 
     def _heard_late(self, progress: Progress) -> None:
-        """Report a late response to ``Pace``, unless a lost call or a starting process may explain the delay."""
+        """Report a voter's late response to ``Pace``, unless a lost call or a starting process may explain it."""
         if progress.is_voter and progress.match and not progress.lost_call:
             self._core.pace.answered(self._core.now - progress.last_contact)
 
@@ -312,9 +312,9 @@ class Leadership:
         was_probe = request is progress.outstanding
         if response.success:
             # The match index comes from the request, not from response.last_log: that is the follower's last index
-            # before the append, and its entries beyond the request may conflict with ours.  Only voters affect the
-            # commit index.  With 16 non-voters, recomputing it after each of their responses cost more than replicating
-            # the entries.
+            # before the append, and its entries beyond the request may conflict with ours.
+            # The commit index is recomputed only for voters, because non-voters do not affect it.  With 16 non-voters,
+            # recomputing it after each of their responses would cost more than replicating the entries.
             if progress.matched(request.prev_log_index + len(request.entries), request) and progress.is_voter:
                 self._mark_spares()
                 self._advance_commit()

@@ -29,7 +29,10 @@ MEMORY_MS: Final = 30_000
 
 
 def latest_answer_s(timing: Timing) -> float:
-    """The timeout for a peer's response, in seconds: the widest election timeout, and at least one second."""
+    """The timeout for a peer's response, in seconds: the widest election timeout, and at least one second.
+
+    Heartbeats and snapshots have their own timeouts in the transport.
+    """
     return max(1.0, WIDEST * timing.election_timeout_ms / 1000)
 
 
@@ -99,7 +102,7 @@ class Pace:
 
     def _late(self, ticks: int, what: str) -> None:
         """Record a gap of ``ticks`` between two messages that should be one heartbeat interval apart."""
-        # A longer gap is an outage, which says nothing about normal latency.
+        # A gap longer than the widest lease is an outage, which says nothing about normal latency.
         if ticks <= WIDEST * self._ticks.lease:
             self._note(ticks - self._ticks.heartbeat_interval, f"{what} was late by")
 
@@ -109,7 +112,7 @@ class Pace:
 
     def written(self, ticks: int) -> None:
         """Record that a disk write took ``ticks``, excluding the time that it was queued behind other writes."""
-        # A longer write is an outage, which says nothing about the usual speed.
+        # A write longer than the widest election timeout is an outage, which says nothing about the usual speed.
         if ticks <= WIDEST * self._ticks.election_timeout:
             self._note(ticks, "a write to the disk took")
 

@@ -102,8 +102,8 @@ class Progress:
         #: The tick at which the last append was sent, and the gap between the last two appends.
         self.last_append = now
         self.append_gap = 0
-        #: Whether commits do not depend on this follower: it is a non-voter, or the voters ahead of it form a quorum.
-        #: Replication to a spare follower may be deferred (see ``replication.py``).
+        #: Whether commits do not depend on this follower: it is a non-voter, or the leader and the voters ahead of it
+        #: form a quorum.  Replication to a spare follower may be deferred (see ``replication.py``).
         self.is_spare = False
         self.last_contact = now
         #: Whether a call has failed since the last response; if so, the gap between responses does not measure latency.

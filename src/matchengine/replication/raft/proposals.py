@@ -64,7 +64,11 @@ Proposal: TypeAlias = Command | Barrier | Read | ChangeMembership | TransferLead
 
 
 class RefusalReason(StrEnum):
-    """Why a proposal was refused or abandoned.  Only ``LEADERSHIP_LOST`` leaves the outcome unknown."""
+    """Why a proposal was refused or abandoned.
+
+    Only after ``LEADERSHIP_LOST`` may the proposal still be committed.  A leadership transfer that timed out or was
+    aborted may still take effect if its TimeoutNow was already sent.
+    """
 
     NOT_LEADER = "node is not the leader"
     LEADERSHIP_LOST = "leadership lost while committing log"

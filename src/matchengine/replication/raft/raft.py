@@ -303,7 +303,7 @@ class Raft:
         request, leadership = event.request, self._leadership
         match request:
             case RequestPreVote():
-                if event.too_old:  # safe: the real vote still follows the rules
+                if event.too_old:  # counting this as a grant is safe, because the real vote still needs a majority
                     self._candidacy.pre_vote_granted(event.peer, request)
             case AppendEntries() | InstallSnapshot():
                 if leadership is not None and request.term == leadership.term:
@@ -314,7 +314,7 @@ class Raft:
 
     def _written(self, event: Written) -> None:
         core = self._core
-        took = core.writes.stalled_for(core.now)  # before the write is counted as finished
+        took = core.writes.stalled_for(core.now)  # measured before the write is counted as finished
         if took > core.pace.slowest:
             core.pace.written(took)
         # Update the durable state first, because the calls below depend on it.

@@ -1,4 +1,4 @@
-"""What a leader sends to one follower, and when (section 5.3; pipelining: thesis section 10.2.1).
+"""What a leader sends to one follower, and when (section 5.3; pipelining: thesis section 10.2.2).
 
 The leader's view of the follower, and its state table, are in ``progress.py``.
 """
@@ -102,8 +102,8 @@ def asks_anew(core: Core, progress: Progress, rejected: AppendEntries, *, was_pr
 
 def _send_entries(core: Core, progress: Progress, prev: int, prev_term: int, read_round: int) -> None:
     config = core.config
-    # The second pass of a search probes every index, so its probes carry no entries.  The exception is ``prev`` 0,
-    # where an empty append would be a heartbeat, which skips the consistency check.
+    # The second pass of the search for a match (``match_search.py``) probes every index, so its probes carry no
+    # entries.  The exception is ``prev`` 0, where an empty append would be a heartbeat and skip the consistency check.
     is_bare = progress.search.phase is _SINGLE and prev > 0
     entries = () if is_bare else core.log.batch(prev + 1, config.max_append_entries, config.max_append_bytes)
     # Cap the commit index at the last entry that this request proves to match.  A HashiCorp Raft follower commits up to
@@ -151,7 +151,8 @@ def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> No
 
 def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
     """Send a heartbeat: it resets the follower's election timer, and its response confirms ``read_round``."""
-    # Each unconfirmed read round gets an extra slot; otherwise, on a slow link, the rounds would use up all slots.
+    # Each read round that the follower has not acknowledged allows one more heartbeat in flight.  Otherwise, on a slow
+    # link, the heartbeats for read rounds alone would reach ``MAX_HEARTBEATS``.
     unanswered_rounds = min(max(read_round - progress.acked_round, 0), MAX_ROUNDS)
     if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS + unanswered_rounds:
         progress.heartbeats_sent_at.append(core.now)

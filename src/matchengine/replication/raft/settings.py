@@ -20,7 +20,7 @@ class Timing(msgspec.Struct, frozen=True):
     #: A leader steps down after this time without responses from a majority.  The lease must not exceed the heartbeat
     #: timeout, so that the leader steps down before its followers elect a new one.
     leader_lease_timeout_ms: int
-    #: If no new entries carry a new commit index, it is sent by itself once this time has passed since the last append.
+    #: If there are no entries to carry a new commit index, the leader sends it alone this long after the last append.
     commit_interval_ms: int
 
 
@@ -74,7 +74,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: can join it.
     max_partial_requests: int = 1
     #: While small appends follow each other closely, work that no commit depends on is deferred for up to this many
-    #: ticks and batched (see ``replication.py``).  More than ``max_lag_bytes`` of entries are never deferred.
+    #: ticks and batched (see ``replication.py``).  At most ``max_lag_bytes`` of entries are deferred.
     max_lag_ticks: int = 0
     max_lag_bytes: int = 32 * 1024
     #: Limits beyond which a leader refuses proposals: on the uncommitted entries, on the size of one entry, and on the
@@ -104,8 +104,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in self.__struct_fields__[3:]:
             # 0 is valid for the trailing and lag limits.  Any other limit of 0 would block all progress.
             _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
-        # The leader resends its commit index every half heartbeat timeout.  With a longer tick, that period could round
-        # down to 0 ticks, and the leader would resend without a pause.
+        # The leader resends its commit index every half heartbeat timeout.  With a tick longer than the heartbeat
+        # interval, that period could round down to 0 ticks, and the leader would resend without a pause.
         if t.tick_ms > t.heartbeat_interval_ms:
             raise ValueError(
                 f"timing.tick_ms: {t.tick_ms} is above the heartbeat interval of {t.heartbeat_interval_ms}"

@@ -58,10 +58,10 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     nanoseconds since the epoch, or 0; no decision of Raft depends on it.
 
     The last five fields are set when the entry is executed, and are neither stored nor sent.  ``level`` and
-    ``library_level`` are the cluster's machine level and library level at this entry.  ``client`` is the name of the
-    session that sent the command.  ``is_checked`` says that the leader verified, before it appended the command, that
-    its :class:`matchengine.Machine` can decode every field.  One log entry may hold several commands, and ``place`` is
-    this command's position among them, from 0.
+    ``library_level`` are the cluster's feature levels at this entry: the state machine's and this library's.
+    ``client`` is the name of the session that sent the command.  ``is_checked`` says that the leader verified, before
+    it appended the command, that its :class:`matchengine.Machine` can decode every field of the command.  One log entry
+    may hold several commands, and ``place`` is this command's position among them, from 0.
     """
 
     index: Index

@@ -71,8 +71,8 @@ def _deserves_vote(core: Core, candidate: ServerId, request: Ballot) -> bool:
 def _may_know_better(core: Core, request: Ballot) -> bool:
     """Whether the candidate's log is newer than ours, and so may hold a configuration in which it is a voter.
 
-    HashiCorp Raft refuses such a candidate if its own configuration does not list the candidate as a voter.  That can
-    leave a cluster without any server that is able to win.  In the thesis (section 4.1), a voter does not consult its
-    own configuration at all.
+    A HashiCorp Raft server refuses such a candidate if the server's own configuration does not list it as a voter.
+    That can leave a cluster without any server that is able to win.  In the thesis (section 4.1), a voter does not
+    consult its own configuration at all.
     """
     return (request.last_log_term, request.last_log_index) > (core.log.last_term, core.log.last_index)
