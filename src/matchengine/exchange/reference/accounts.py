@@ -105,7 +105,7 @@ class Accounts:
             self.timers.add(time, account, account)
 
     def all_timers(self) -> list[tuple[int, int]]:
-        """(account, time) of each timer, the earliest first."""
+        """All cancel timers as (account, firing time) pairs, the earliest first."""
         return [(account, self._timer_of[account]) for account in self.timers]
 
     # --- limits ----------------------------------------------------------------------------

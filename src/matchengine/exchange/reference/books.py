@@ -140,8 +140,8 @@ class ReferenceBooks:
                 book.set_statistics(time, NO_TRADES)
             if levels.STOPS_KEPT_IN_AUCTIONS in begun and not book.rules.is_continuous:
                 deque(keep_reached_stops(book), maxlen=0)
-            # Limit orders for the close are not displayed in these phases, so every auction order in the book is for
-            # the opening.
+            # In the pre-open and the opening auction, at-the-close orders wait outside the book, so every displayed
+            # auction order is taken to be an at-the-opening order.
             if levels.MARKED_OPENING_ORDERS in begun and book.rules[Rule.PHASE] in OPENING:
                 for order in chain(book.sides[BUY].displayed, book.sides[SELL].displayed):
                     order.is_for_opening = order.is_for_auction
@@ -149,8 +149,9 @@ class ReferenceBooks:
                 # Statistics that were reset at midnight must stay reset under the new definition of a day.
                 book.set_statistics(time, book.statistics(time, before))
                 book.plan_day(time, level)
-        # How much of an open order's history a node knows depends on when it last restored a snapshot.  Snapshots store
-        # the history from this level on, so every node first forgets the details that another node may lack.
+        # Below the level RECORDED_ORDERS, snapshots lack an order's history (such as its entry time), so nodes differ
+        # in how much of it they know.  Before snapshots begin to store it, every node forgets the details that another
+        # node may lack.
         if levels.RECORDED_ORDERS in begun:
             for order in state.orders.values():
                 loading.forget_history(state, order, time)

@@ -367,7 +367,7 @@ class Checks:
         return Reason.INSUFFICIENT_FUNDS
 
     def _cost_at_first_price(self, book: OrderBook, assets: InstrumentAssets, order: Order) -> int:
-        """The funds that a buy without a hold needs to be accepted.  Once accepted, it buys until the funds run out."""
+        """The funds required to accept a market buy or a buy by amount, which then stops if the funds run out."""
         if book.rules.is_continuous:
             price = book.best(SELL)
         elif self._state.level >= levels.PAYABLE_ORDERS:

@@ -115,7 +115,10 @@ class CommandFlow:
     # --- conditions ------------------------------------------------------------------------
 
     def _conditional(self, command: DecodedCommand, given: Conditions, linked_to: int) -> Iterator[None]:
-        """Execute a conditional command.  If a linked command is rejected, the order ``linked_to`` is cancelled."""
+        """Execute a command that has conditions.
+
+        If a linked command is rejected, the order ``linked_to`` is cancelled, unless the reason is ACCOUNT_NOT_GRANTED.
+        """
         is_linked = command.has_condition(ConditionFlag.LINKED)
         first = self._state.find_id(command.account, linked_to) if is_linked else None
         if self._checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
@@ -264,7 +267,7 @@ class CommandFlow:
             must_wait = book.rules[Rule.PHASE] != Phase.CLOSING_AUCTION
             order.is_for_auction = True
             order.peg = FOR_CLOSE if must_wait else 0
-            # A closing auction may not take place today, and the order must not carry over to another day's auction.
+            # There may be no closing auction today, and the order must not carry over to another day's auction.
             is_for_today = must_wait or level >= levels.SEPARATE_AUCTIONS
         if is_for_today and level >= levels.TRADING_DAYS:
             order.is_for_day = True
@@ -513,7 +516,10 @@ class CommandFlow:
             yield from self._triggers.run(self._state.books[instrument])
 
     def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
-        """Cancel the orders that match the command's instrument and side, in rank order; count them by instrument."""
+        """Cancel the orders that match the command's instrument and side; returns their count for each instrument.
+
+        Displayed orders are cancelled first, then stops, then hidden orders; see :attr:`~.orders.Order.rank`.
+        """
         wanted = []
         for order in orders:
             is_in_instrument = command.instrument in (0, order.instrument)

@@ -45,7 +45,7 @@ class Funds:
         self.balances: dict[int, dict[int, Holding]] = defaultdict(lambda: defaultdict(Holding))
 
     def all_holdings(self) -> Iterator[tuple[tuple[int, int], Holding]]:
-        """((account, asset), holding) of all balances."""
+        """All balances, each preceded by its (account, asset) key."""
         for account, holdings in self.balances.items():
             for asset, holding in holdings.items():
                 yield (account, asset), holding
@@ -92,7 +92,7 @@ class Funds:
     # --- settle ----------------------------------------------------------------------------
 
     def running_fee(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, rate: int) -> int:
-        """The fee of an order's next fill.  The rounding is stored on the order, and credited to its next fee."""
+        """The fee of an order's next fill.  The amount added by rounding up is credited to the order's next fee."""
         amount = _charged(assets, order.side, price, quantity)
         prepaid = max(order.fee_rounding, 0)
         # Cap a rebate at the fee account's free balance.  The taker's fee normally funds the rebate, but the taker may

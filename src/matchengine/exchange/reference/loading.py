@@ -1,8 +1,8 @@
 """Restore the state from a snapshot.
 
 A damaged snapshot must not produce a book that trades differently from the other replicas.  ExchangeSnapshotReader
-validates everything except client ids and orders.  Those are validated as they are loaded here, and an invalid one
-raises ValueError.
+validates most sections.  Client ids, orders, and whether an instrument's fee rates suit its assets are checked as they
+are loaded here, and a failed check raises ValueError.
 """
 
 from __future__ import annotations
@@ -154,7 +154,7 @@ def _hold_again(state: State, order: Order) -> None:
 
 
 def forget_history(state: State, order: Order, time: int) -> None:
-    """Reset an order's history to the facts that can be rebuilt from a snapshot of any level."""
+    """Reset the fields that an order keeps for full reports to values that a snapshot of any level can supply."""
     order.quantity = order.leaves + order.cum
     order.entry_time = 0
     order.update_time = 0
@@ -379,7 +379,7 @@ def _load_stop_terms(order: Order, terms: TermsRecord, level: int) -> bool:
     if order.activation:
         order.distance = terms.hidden
     elif terms.hidden:
-        # A stop that was already reached has the key that any trade triggers, so its real stop price is in the terms.
+        # A reached stop is queued under a stop price that every trade reaches, so its own stop price is in the terms.
         nearest = nearest_stop(order.stop_side)
         can_be_reached = level >= levels.STOPS_KEPT_IN_AUCTIONS and order.stop == nearest
         is_own_price = terms.hidden > 0 and terms.hidden != nearest

@@ -245,7 +245,7 @@ class Matching:
         return most > 0
 
     def _payable(self, taker: Order, price: int) -> int:
-        """The lots that a taker can pay for at ``price``: its whole remainder, unless it is a buy without a hold."""
+        """The lots that a taker can pay for at ``price``.  Only a market buy or a buy by amount can run short."""
         most = self._state.buying_power(taker)
         if most is None:
             return taker.leaves
@@ -267,7 +267,11 @@ class Matching:
         )
 
     def _highest_payable_price(self, book: OrderBook, taker: Order) -> int:
-        """Below level PAYABLE_ORDERS, a market buy with a minimum quantity must afford all lots at the worst price."""
+        """The highest price at which a market buy could pay for all its lots; MAX_INT64 if this bound does not apply.
+
+        It applies only below the level PAYABLE_ORDERS, to an order with a minimum quantity or FOK, and only in an
+        instrument with assets.
+        """
         is_paid_by_lot = taker.least and self._state.level < levels.PAYABLE_ORDERS
         if not book.assets or not is_paid_by_lot:
             return MAX_INT64

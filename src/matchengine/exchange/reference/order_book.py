@@ -57,7 +57,8 @@ class BookSide:
         self.depth: dict[int, int] = {}
         #: This side's stop orders and the other side's take-profit orders, which trigger on the same price moves.
         self.stops: Queues[Order] = Queues()
-        #: The trailing stops that wait for their activation prices, by :attr:`Order.activation_side`.
+        #: The trailing stops that wait for their activation prices, and whose :attr:`Order.activation_side` is this
+        #: side.
         self.inactive: Queues[Order] = Queues()
         #: A second index of the active trailing stops, in the order in which a favourable move passes their marks.
         self.trailing: Queues[Order] = Queues()
@@ -74,7 +75,7 @@ class BookSide:
         return self.hidden.get((AT_MARKET, 0)) or Queues()
 
     def first_to_cross(self, side: int, price: int) -> Order | None:
-        """The next order that trades in an auction at a price: market orders come before the book."""
+        """The next order that trades in an auction at ``price``; market orders come before limit orders."""
         order = self.at_market().first() or self.displayed.first()
         accepts_price = order and order.key <= price_key(side, price)
         return order if accepts_price else None
@@ -213,7 +214,7 @@ class OrderBook:
         return self.rules.allowed(limited(order.side, price, order.price), order.side)
 
     def taking_price(self, order: Order) -> int:
-        """An order's limit as a taker; 0 for a market order, and for a peg that has no reference price."""
+        """A taker's limit price; 0 for a market order, a peg with no price, or an order that waits for the close."""
         if not order.peg:
             return order.price
         return self.allowed(order, self.pegged(order.side, order.peg, order.peg_offset))
@@ -279,7 +280,7 @@ class OrderBook:
             _low, high = self.band()
             best = min(best, high)
         has_nothing_to_follow = not best and order.is_floating
-        # While orders are collected, the best bid may be far from any price that trades.
+        # Outside continuous trading, the other side's best price may be far from the price at which orders will trade.
         if has_nothing_to_follow or not self.rules.is_continuous:
             return max(order.price, self.last_price)
         return max(order.price, best)
@@ -341,7 +342,8 @@ class OrderBook:
     def delist(self, level: int) -> None:
         """Drop all rules, and clear the statistics if the instrument had a closing time or a calendar.
 
-        Without those rules, the statistics would lapse by the UTC date of their last update, which snapshots lack.
+        Without those rules, the statistics are valid only on the UTC day of their last update.  Snapshots do not store
+        that day, so a restored node could disagree with the others.
         """
         if self._has_sessions(level):
             self._statistics = NO_TRADES

@@ -122,7 +122,7 @@ class Phases:
             yield
 
     def _cut_to_allowances(self, book: OrderBook, result: AuctionResult) -> Iterator[None]:
-        """Reduce each market buy to at most its allowance at the auction price."""
+        """Reduce each market buy so that, at the auction price, it stays within its funds and maximum notional."""
         price = result.price
         bids = book.sides[BUY]
         if not price or not bids.at_market():

@@ -37,11 +37,11 @@ class _PhaseChange(NamedTuple):
 
 
 class Rules:
-    """``rules[rule]`` is the value of a rule, or 0.
+    """The rules of one instrument.  ``rules[rule]`` is the value of a rule, or 0 if it is not set.
 
-    ``is_continuous``, ``is_delisted`` and ``accepted`` are derived from the phase.  Setting a rule also updates two
-    indexes that all instruments share: ``schedule``, sorted by the next phase change or end of day, and the set of
-    ``anonymous`` instruments.
+    ``is_continuous``, ``is_delisted`` and ``accepted`` (the kinds of orders that may be entered) are derived from the
+    phase.  Setting a rule also updates two indexes that all instruments share: ``schedule``, sorted by the next phase
+    change or end of day, and the set of ``anonymous`` instruments.
     """
 
     def __init__(self, instrument: int, schedule: Queues[Rules], anonymous: set[int]) -> None:
@@ -88,7 +88,7 @@ class Rules:
         return self.due * MAX_INSTRUMENTS + self.instrument
 
     def in_force(self) -> list[tuple[int, int]]:
-        """(rule, value) of the rules that are not 0."""
+        """The rules whose value is not 0, as (rule, value) pairs."""
         return [(rule, value) for rule, value in enumerate(self._values) if value]
 
     def delist(self) -> None:

@@ -27,7 +27,7 @@ class OrderRecord(msgspec.Struct, frozen=True, gc=False):
     account: int
     #: The order's sort key, :attr:`~.orders.Order.key`.  Its sign, together with ``flags``, gives the side.
     key: int
-    #: For an iceberg in the book, only the part that it shows.
+    #: The open quantity; for an iceberg in the book, only its current slice.
     leaves: int
     #: The filled quantity, or ``-1 - cum`` if the order has a :class:`TermsRecord`.  The sign marks such an order, and
     #: the -1 makes the value negative even without a fill.
@@ -66,7 +66,7 @@ class HiddenRecord(msgspec.Struct, frozen=True, gc=False):
     display: int
     leaves: int
     cum: int
-    #: :attr:`~.orders.Order.place`.
+    #: The order's time priority number, :attr:`~.orders.Order.place`.
     turn: int
     #: The order's peg minus FLOATING.
     reference: int

@@ -22,7 +22,11 @@ from matchengine.exchange.types import A_DAY, Limit, Phase, Rule, TimeInForce
 
 
 class State:
-    """The whole state.  An order is open from :meth:`open` until :meth:`set_leaves` sets 0, even while in no queue."""
+    """The whole state of the reference book.
+
+    An order is open from :meth:`open` until :meth:`set_leaves` sets its remaining quantity to 0, even while it is in no
+    queue.
+    """
 
     def __init__(self, level: int) -> None:
         self.level = level
@@ -32,7 +36,7 @@ class State:
         self.clearance: Clearance | None = None
         self.last_order_id = 0
         self.last_trade_id = 0
-        #: The last ``place`` given to a hidden order.  Snapshots store this counter.
+        #: The last time priority number (``Order.place``) given to a hidden order.  Snapshots store this counter.
         self.last_turn = 0
         self.books: dict[int, OrderBook] = {}
         self.accounts = Accounts()
@@ -48,7 +52,7 @@ class State:
 
     @property
     def is_unlimited(self) -> bool:
-        """Whether the current command is exempt from the limits on quantity, notional, open orders and rate."""
+        """Whether the current command is exempt from the maximums for quantity, notional, open orders and rate."""
         return self.clearance is not None and self.clearance.is_unlimited
 
     def open_book(self) -> OrderBook:
@@ -142,7 +146,10 @@ class State:
         return min(order.leaves, most // price) if most else order.leaves
 
     def buying_power(self, order: Order) -> int | None:
-        """The notional that a buy without a hold can pay for as a taker; None for an order that needs no such check."""
+        """The notional that a market buy or a buy by amount can pay for, as a taker, out of the free balance.
+
+        Returns None for other orders, whose holds cover their fills, and in an instrument without assets.
+        """
         book = self.books[order.instrument]
         if not book.assets or not order.pays_as_it_goes:
             return None

@@ -1,7 +1,8 @@
 """How the last price marks stops as reached, and moves trailing stops.
 
 A stop cannot trigger in the middle of a sweep or during an auction, and the price may move back before it can.  This
-module records what each price did to the stops; :mod:`.triggers` triggers them afterwards.
+module records what each price did to the stops; :mod:`.triggers` triggers them afterwards.  A trailing stop's
+mark is the high or low watermark that its stop price trails.
 """
 
 from __future__ import annotations
@@ -13,7 +14,10 @@ from matchengine.exchange.reference.orders import BUY, SELL, Order, nearest_stop
 
 
 def keep_reached_stops(book: OrderBook) -> Iterator[None]:
-    """Mark the stops that the last price has reached, so that any later price triggers them.  They keep their order."""
+    """Mark the stops that the last price has reached, so that any later price triggers them.
+
+    Their priority among each other does not change.
+    """
     if not book.last_price:
         return
     for side, orders in book.sides.items():

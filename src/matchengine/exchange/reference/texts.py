@@ -19,7 +19,7 @@ class Texts:
         self._texts: OrderedDict[tuple[int, int], str] = OrderedDict()
 
     def __iter__(self) -> Iterator[tuple[int, str]]:
-        """(account, text) of each text."""
+        """All texts as (account, text) pairs, the oldest first."""
         return ((account, text) for (account, _), text in self._texts.items())
 
     def get(self, account: int, number: int) -> str:

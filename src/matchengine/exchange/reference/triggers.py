@@ -31,7 +31,7 @@ class Triggers:
         """Trigger stops and match crossing pegs until none is left.  A reached stop always goes before a peg."""
         while book.waiting and not self._is_overdue(book):
             yield from self._pass_last_price(book)
-            # While orders are collected, all stops wait.
+            # No stop is triggered outside continuous trading.
             stop = reached_stop(book) if book.rules.is_continuous else None
             if stop:
                 yield from self._trigger(book, stop)
