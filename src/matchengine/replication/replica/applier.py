@@ -48,9 +48,9 @@ _NOT_COMMANDS: Final = b""
 #: An interruptible machine yields the node's thread once the answers to a batch of entries total this many bytes, which
 #: take milliseconds to produce.  Without this budget, every entry in the batch could do a full step's work.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
-#: Each byte of a decompressed command is charged to ``_ANSWER_BYTES`` as this many bytes, because the core limits a
-#: batch only by its compressed size.  That budget then covers 14 commands that are full of orders.  If it covered only
-#: 5, stream bundles and appends would be so small that throughput would fall by a tenth.
+#: The Raft core limits a batch by its compressed size, which understates the work.  So each byte of a decompressed
+#: command is charged to ``_ANSWER_BYTES`` as this many bytes.  About 14 commands full of orders then fit that budget.
+#: If only 5 did, the node would coalesce so few messages and appends that throughput would fall by a tenth.
 _EXPANDED_WEIGHT: Final = 4
 
 

@@ -31,8 +31,8 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
 
     ``entries`` is HashiCorp Raft's SnapshotThreshold.  ``bytes`` bounds disk usage, memory and restart time when
     entries are large; for a large state, this threshold rises to twice the last snapshot's size, but to at most four
-    times ``bytes``.  ``head_start`` is the fraction of both thresholds, below 1, that counts as applied after a start
-    or a restore.
+    times ``bytes``.  ``head_start`` lowers both thresholds by that fraction, below 1, for the first snapshot after a
+    start or a restore.  Each node overwrites it with a value of its own; see :meth:`staggered`.
 
     A node that is given no policy takes long snapshots less often (``docs/reference/machines.md``, Long snapshots).
     """
@@ -65,7 +65,8 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, head_start=zlib.crc32(server_id.encode()) / 2**33)
 
 
-#: Compared by identity: :func:`stretched_policy` replaces only this object, never a user's policy with equal values.
+#: The policy of a node that is given none.  Only this object is ever replaced by a :func:`stretched_policy`: it is
+#: compared by identity, so a user's policy with equal values stays in force.
 DEFAULT_POLICY: Final = SnapshotPolicy()
 
 

@@ -2,8 +2,8 @@
 
 At level 0, one client can use up all sessions or all memory for answers, and a wrong clock can expire every session.
 From level 1 on, the leader draws random session ids, the number of sessions per client name is limited, and expiry does
-not depend on entry timestamps.  A session is evicted to make room for others only if it holds more than its allowance.
-The table remembers which sessions have ended, and why.
+not depend on entry timestamps.  A session is evicted to make room for others only if its cached answers exceed
+:attr:`SessionLimits.allowance`.  The table remembers which sessions have ended, and why.
 """
 
 from __future__ import annotations

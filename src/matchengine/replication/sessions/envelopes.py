@@ -26,8 +26,8 @@ REPAIR_TIME, from that level on, sets the session table's time back to the entry
 From library level 6 on, a command of any kind may have a deadline; see :mod:`sessions.deadlines`.
 From that level on, it may instead consist of several requests; see :mod:`sessions.request_table`.
 
-RAISE_LEVELS is the only envelope of version 2, so that a version from before feature levels stops at it instead of
-taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
+RAISE_LEVELS is the only envelope of version 2, so that a release from before feature levels stops at it instead of
+treating it as malformed.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
 are never lowered; the answer's payload has both as they are afterwards (see :data:`LEVELS`).  From library level 4 on,
 its ``session`` is a random number, which becomes the identity of a cluster that has none.
 """

@@ -8,11 +8,13 @@ cannot match up.  A shared key marks them as duplicates.  Such a command sets th
 
 Rules of this file.  Memory is bounded, so keys are evicted, oldest first.  A command with an unknown key is executed
 only if its request was made after every request whose key was evicted.  So a duplicate is not executed, however late it
-comes, provided that no clock was more than :data:`MAX_AHEAD_NS` ahead and the log's time was not set back.
+comes, provided that no clock was more than :data:`MAX_AHEAD_NS` ahead and the log's time was not set back.  The *log's
+time* is the highest entry timestamp so far; only an explicit repair sets it back.
 
-From library level 5 on, a key belongs to the owner of the first command that used it.  Another owner's command with
-that key is executed under its :func:`second_name`.  A command without an owner always gets the key's first answer,
-because that is how older gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
+A command may have an *owner*, such as an account, which the state machine reads from it.  From library level 5 on, a
+key belongs to the owner of the first command that used it.  Another owner's command with that key is executed under the
+key's :func:`second_name`.  A command without an owner always gets the key's first answer, because that is how older
+gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
 
 From library level 6 on, the requests in a command's :class:`RequestTable` have keys too.  They share one namespace with
 the keys of whole commands.
@@ -94,8 +96,8 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The answer to the first command with a key, which was executed at the log's time ``executed_ns``."""
 
     name: bytes
-    #: When the request was made.  If the key stands for a request id, the digits below a millisecond hold a checksum of
-    #: the command, unless :attr:`is_time_capped` is true.
+    #: When the request was made.  If a node made the key from a request id (``server/request_ids.py``), the digits
+    #: below a millisecond hold a checksum of the command, unless :attr:`is_time_capped` is true.
     made_ns: int
     executed_ns: int
     answer: bytes
@@ -217,7 +219,10 @@ class FirstAnswers:
         return key
 
     def find(self, key: IdempotencyKey, owner: int | None, index: int, place: int) -> Answer | None:
-        """The cached answer for this key, a FORGOTTEN answer at ``index`` and ``place``, or None for a new key."""
+        """The cached answer for this key, or None for a new key.
+
+        If the key may have been evicted, or belongs to another owner, returns FORGOTTEN with ``index`` and ``place``.
+        """
         if (first := self.kept_for(key.name)) is not None:
             return first.answer if first.is_for(owner) else _forgotten(index, place)
         return _forgotten(index, place) if key.made_ns <= self.forgotten_ns else None

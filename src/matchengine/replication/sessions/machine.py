@@ -243,8 +243,9 @@ class SessionMachine:
     def with_keys_in_use(self, table: RequestTable) -> RequestTable:
         """The table for the leader to log, in which each key is replaced by its second name if that name is in use.
 
-        Gateways up to 0.7.0 could execute a request under its key's second name, and leave the key itself unused.  With
-        the replacement, a retry of that request gets KEY_USED instead of being executed again.
+        Gateways up to 0.7.0 could execute a request under a name derived from its key and its owner
+        (:func:`sessions.keyed.second_name`), and leave the key itself unused.  With the replacement, a retry of that
+        request gets KEY_USED instead of being executed again.
         """
         return msgspec.structs.replace(table, keys=self._first_answers.names_in_use(table))
 
@@ -353,7 +354,7 @@ class SessionMachine:
     def renew_identity(self, index: int, identity: int) -> None:
         """Give this state a new cluster identity, raising the library level if it is too low to have one.
 
-        Like :meth:`end_sessions`, this is not a command.
+        Like :meth:`end_sessions`, this prepares a restored backup and does not go through the log.
         """
         self._identity = 0
         self._put_in_force(Levels(CLUSTER_IDENTITY, 0), index, identity)
@@ -361,7 +362,7 @@ class SessionMachine:
     def end_sessions(self, index: int) -> int:
         """Close all sessions as of the entry with this index; returns how many.
 
-        This is not a command.  It changes the state with which a new cluster begins, before any node has it.
+        This does not go through the log: it prepares a restored backup, before any node of the new cluster has it.
         """
         return self._table.end_all(index)
 

@@ -30,7 +30,7 @@ _FRAME_ENDING: Final = 5
 _FRAME_FIRST_ANSWER: Final = 6
 _FRAME_SHARED_ANSWER: Final = 7
 _MAX_FRAME: Final = 64 * 1024 * 1024
-#: At level 0, snapshots keep the format from before feature levels, so that older versions can read them.
+#: At feature level 0.0, snapshots keep the format from before feature levels, so that older versions can read them.
 _MAGIC: Final = b"MESS\x01"
 _LEVELED_MAGIC: Final = b"MESS\x02"
 _U64: Final = Struct("<Q")
@@ -176,7 +176,7 @@ def _frame_of_answer(kept: KeptAnswer) -> bytes:
     if isinstance(kept, SharedAnswer):
         return _frame(_FRAME_SHARED_ANSWER, msgspec.msgpack.encode(kept))
     fields = msgspec.structs.astuple(kept)
-    # At library level 4 there are no owners, and the record has no such field.
+    # Omit a missing owner, because the record of library level 4 has no such field.
     return _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields[:-1] if kept.owner is None else fields))
 
 

@@ -50,9 +50,9 @@ class SessionLimits(msgspec.Struct, frozen=True):
 #: The limits of library level 0, and the limits from level 1 on.  The latter leave room for three answers of 176 MB,
 #: which is the size of the answer to a sweep of 1,000,000 orders.
 LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
-#: The limits from level 8 on.  An order with a request id takes about 700 bytes of the key cache, so a lone caller's
-#: share is enough for a minute at 5,000 orders a second.  Evicting that many keys at once would pause every node, hence
-#: ``aged_keys_at_once``.
+#: The limits from level 8 on.  A single caller may fill seven eighths of the cache of idempotency keys.  An order with
+#: a request id and three reports takes about 780 bytes there, so that is enough for a minute at 5,000 orders a second.
+#: Evicting that many keys at once would pause every node, hence ``aged_keys_at_once``.
 _WITH_KEY_SHARES: Final = msgspec.structs.replace(
     LIMITS[SESSION_RULES], first_answers_bytes=256 * 1024 * 1024, aged_keys_at_once=4096
 )

@@ -1,7 +1,7 @@
 """The data directory: one owner, one node id, one format version.
 
 A node must never use another node's files, nor mistake a directory that has lost files for a new one.  So the process
-holds ``lock`` as long as it runs, and ``node.json`` names the owner and says whether the directory is complete.  A
+holds ``lock`` as long as it runs, and ``node.json`` names the owner and says whether the directory is complete.  A new
 directory becomes complete once all its files have been created, before any of them holds state.  From then on, a
 missing file means data loss.  ``node.json`` also holds the cluster's identity, which a starting node needs before it
 has restored its state.
@@ -178,7 +178,7 @@ def _node_file(path: Path) -> Path:
 
 
 def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
-    """Refuse a directory that belongs to another program before anything is written to it."""
+    """Refuse a directory without node.json, unless it is empty and ``create`` is set.  Call this before writing."""
     if fs.exists(_node_file(path)):
         return
     if not create:

@@ -79,7 +79,7 @@ class FileSystem(Protocol):
         ...
 
     def mkdir(self, path: Path) -> None:
-        """Create a directory that only its owner can access; durable after :meth:`fsync_dir` of its existing parent."""
+        """Create an owner-only directory, whose parent must exist; durable after :meth:`fsync_dir` of the parent."""
         ...
 
     def listdir(self, path: Path) -> list[str]:

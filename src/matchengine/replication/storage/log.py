@@ -3,7 +3,7 @@
 Appended entries stay in memory until :meth:`SegmentedLog.sync` writes them as one frame, or as several if they exceed
 ``FRAME_BODY_BYTES``.  Each frame is synced before the next is written.  So at most one frame is not durable, and a
 crash cannot damage a frame that is followed by an intact one.  Nor can a crash leave a log that ends before the entry
-recorded in ``log-end`` (``log_end.py``).
+recorded in ``log-end`` (``log_end.py``), unless a snapshot covers that entry.
 """
 
 from __future__ import annotations
@@ -46,8 +46,9 @@ class SegmentedLog:
     size of a frame's body, except that a larger entry gets a frame of its own.  ``recent_syncs`` has the durations of
     the last syncs, and ``syncs`` is a histogram of all sync durations.
 
-    ``end`` must already be loaded, unless the log is new.  Opening raises CorruptionError if the log lacks the entry
-    that ``end`` records, unless a snapshot covers that entry: its index is at most ``covered()``.
+    ``end`` must already be loaded, unless the data directory is new or has format version 1.  Opening raises
+    CorruptionError if the log lacks the entry that ``end`` records, unless a snapshot covers that entry.  ``covered()``
+    returns the index of the newest snapshot, or 0.
     """
 
     def __init__(

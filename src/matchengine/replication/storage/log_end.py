@@ -3,7 +3,7 @@
 A torn write at a crash leaves a log that is shorter but valid.  A log that has lost acknowledged entries at its end
 looks the same, so this record is needed to tell the two apart.  The record is a lower bound: it names an entry only
 after that entry is durable, and it is moved back and synced before entries are truncated.  After any crash the log
-reaches at least the recorded entry; if it does not, entries have been lost.
+or a snapshot reaches at least the recorded entry; if neither does, entries have been lost.
 
 The record is written after every sync of the log, but is itself synced only occasionally.  So it survives a crash of
 the process, while a power loss may leave an older record.  It holds an index and a term, which identify an entry and

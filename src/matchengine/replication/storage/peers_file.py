@@ -72,7 +72,7 @@ class _Peer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def parse_peers(data: bytes) -> Configuration:
     """Parse the content of a ``peers.json``; raises ValueError, which says what is wrong and where.
 
-    HashiCorp Raft ignores unknown and repeated keys.  They are refused here, because a misspelled ``non_voter`` would
+    HashiCorp Raft tolerates unknown and repeated keys.  They are refused here, because a misspelled ``non_voter`` would
     make the server a voter.
     """
     try:

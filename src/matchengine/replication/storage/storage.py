@@ -22,11 +22,11 @@ from matchengine.replication.storage.stable import StableFile
 
 
 class Storage:
-    """Log, stable store, snapshots and ``peers.json`` of one data directory, with a common fuse.
+    """Log, stable store, snapshots and ``peers.json`` of one data directory.
 
     Only one thread at a time may call ``restore``, ``bootstrap``, ``finish_recovery``, ``perform`` and ``close``; other
-    threads may use ``snapshots`` meanwhile.  After a failed write or sync all calls are refused.  The owner of the node
-    has to :meth:`watch` for this.
+    threads may use ``snapshots`` meanwhile.  The parts share one :class:`Fuse`: after a failure in any of them, they
+    all refuse to access the disk.  The owner of the node has to :meth:`watch` for this.
     """
 
     def __init__(
