@@ -123,7 +123,7 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
 @pytest.mark.usefixtures("_no_venue_starts")
 def test_a_missing_package_is_named(tmp_path, monkeypatch, capsys, command):
     monkeypatch.chdir(tmp_path)
-    for module in ("gateways.web.serving", "gateways.web.server.connection_limits", "embedded.venue"):
+    for module in ("gateways.web.serving", "gateways.web.server.connection_limits", "bot_testing.embedded.venue"):
         monkeypatch.delitem(sys.modules, f"matchengine.{module}", raising=False)
     monkeypatch.setitem(sys.modules, "aiohttp", None)
     assert main(command.split()) == 3
