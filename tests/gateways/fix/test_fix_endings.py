@@ -65,9 +65,12 @@ async def test_a_subscription_ends_aloud_when_its_instrument_is_delisted(desk, e
         # Trades are sent from some moment on, so the client trades until it has any market data.
         while not any(each.get(262) for each in here.alice.messages):
             await here.sell(1)
-            here.send("D", f"buy{len(here.alice.messages)}", {38: 1})
-            await here.hear(2)
-        await here.exchange.delist_instrument("XYZ")
+            name = f"buy{len(here.alice.messages)}"
+            here.send("D", name, {38: 1})
+            # An instrument with an open order cannot be delisted.
+            while name not in here.alice.reported("F"):
+                await here.hear(1)
+        assert not (await here.exchange.delist_instrument("XYZ")).reason
         for _ in ("the subscription", "a new one"):
             while here.alice.messages[-1].type != "Y":
                 await here.hear(1)
