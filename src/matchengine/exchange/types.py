@@ -369,7 +369,7 @@ class Listing(IntEnum):
 
 
 class Limit(IntEnum):
-    """A risk limit or setting of an account.  A limit that was never set has the value 0.
+    """A risk limit or setting of an account.  A limit that was never set is 0, except for the two fee rates.
 
     The limits from MAX_ORDER_QUANTITY on are set per instrument; the others apply across all instruments.
     """

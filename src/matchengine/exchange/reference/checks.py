@@ -694,7 +694,7 @@ def _can_move_stop(order: Order, stop: int) -> bool:
 
 
 def _has_right_conditions(command: DecodedCommand, given: Conditions) -> bool:
-    """Whether each condition applies to the command."""
+    """Whether all the ``given`` conditions are allowed on this kind of command."""
     if command.type not in _CONDITION_FLAGS:
         return False
     allowed_flags = _CONDITION_FLAGS[command.type]

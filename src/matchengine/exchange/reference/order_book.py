@@ -60,7 +60,8 @@ class BookSide:
         #: The trailing stops that wait for their activation prices, and whose :attr:`Order.activation_side` is this
         #: side.
         self.inactive: Queues[Order] = Queues()
-        #: A second index of the active trailing stops, in the order in which a favourable move passes their marks.
+        #: A second index of the active trailing stops, sorted by :attr:`Order.mark` (the most favourable price since
+        #: the stop became active).  The stops that a favourable price move would adjust first come first.
         self.trailing: Queues[Order] = Queues()
         #: The floating pegs and the orders that wait outside the book for an auction, by peg and offset.
         self.hidden: dict[tuple[int, int], Queues[Order]] = {}

@@ -21,7 +21,10 @@ class Disk(Protocol):
     """Performs the core's writes in order, with one sync for several writes if possible."""
 
     def submit(self, write: Write, done: Callable[[Exception | None], None]) -> None:
-        """Queue ``write``; ``done(None)`` when it and all earlier writes are durable, ``done(error)`` if that fails."""
+        """Queue ``write``, and call ``done(None)`` once it and all earlier writes are durable.
+
+        If writing fails, call ``done(error)`` instead.
+        """
         ...
 
 
@@ -29,7 +32,7 @@ class Worker(Protocol):
     """Runs long jobs outside the node's thread."""
 
     def run(self, work: Callable[[], T], done: Settle[T]) -> None:
-        """Run ``work()`` after all earlier jobs; then ``done(result)``, or ``done(Failure(error))`` if it raised."""
+        """Run ``work()`` after all earlier jobs, then call ``done`` with its result, or a ``Failure`` if it raised."""
         ...
 
     def write(self, work: Callable[[], T], done: Settle[T]) -> None:

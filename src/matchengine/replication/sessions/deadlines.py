@@ -6,9 +6,9 @@ payload begins as follows, ahead of any idempotency key::
     i64 the deadline, in nanoseconds since the epoch
 
 Rules of this file.  A command is late if its entry's timestamp is after its deadline.  The session table's time is used
-only for an entry without a timestamp.  That time does not go back without a repair, so one timestamp from a fast clock
-would otherwise make every later command late.  A late command consumes its sequence number, but not its idempotency
-key.  Deadline and key belong to the command, so each command in an entry has its own.
+only for an entry without a timestamp, because that time moves only forward unless an operator repairs it.  If it were
+always used, one timestamp from a fast clock would make every later command late.  A late command consumes its sequence
+number, but not its idempotency key.  Each command in an entry has its own deadline and key.
 """
 
 from __future__ import annotations

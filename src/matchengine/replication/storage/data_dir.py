@@ -221,7 +221,7 @@ def owner_of(path: Path, fs: FileSystem) -> str:
 
 
 def backend_of(path: Path, fs: FileSystem) -> str:
-    """The name of the backend to which the directory belongs; raises as :func:`owner_of`."""
+    """The name of the backend to which the directory belongs; raises DataDirError if it belongs to no node."""
     return _owner(path, fs).engine
 
 

@@ -201,8 +201,8 @@ def _is_torn_header(head: bytes) -> bool:
 def _has_hole(data: memoryview, header: FrameHeader) -> bool:
     """Whether the frame's end or one of its sectors was never written.
 
-    ``header.blank`` counts only the body's sectors, but is also right for the whole frame: in an intact frame, the
-    sectors that hold the header and the end mark are never blank.
+    An unwritten sector reads as zeros, so the frame then has more all-zero sectors than ``header.blank`` records.  That
+    count covers only the body, but the sectors that hold the header and the end mark are never all zeros once written.
     """
     if header.end > len(data) or data[header.end - 1] == 0:
         return True
