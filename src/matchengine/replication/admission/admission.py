@@ -1,4 +1,7 @@
-"""The quotas of one node, made from its settings; all of its ports share them."""
+"""The quotas of one node, made from its settings.
+
+They apply to the gRPC port.  The port for binary orders shares only the limit on sessions and the node's memory limits.
+"""
 
 from __future__ import annotations
 

@@ -20,7 +20,8 @@ class CarriedCall:
     """The part of gRPC's context that the guard and unary methods use, for one ``request`` on a stream.
 
     On a stream of reads, the call has already been charged to its client's rate limit.  On a session's stream
-    (``is_in_session``) it has not, but the request's memory has already been reserved.
+    (``is_in_session``) it has not, but the request's memory has already been reserved.  A local read also uses this
+    context, although it has no stream and skips the guard.
     """
 
     def __init__(self, carrier: Carrier, request: Any, *, is_in_session: bool = False) -> None:

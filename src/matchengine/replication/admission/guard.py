@@ -1,7 +1,8 @@
-"""Checks every caller's role and quotas before a service method runs.
+"""Checks a caller's role and quotas before a service method runs.
 
-The check wraps each service as it is added to the server, so that no service can be reached without it.  An interceptor
-would not do, because gRPC does not give interceptors the caller's certificate.
+The check wraps each service as it is added to the server, so that none is left out.  An interceptor would not do,
+because gRPC does not give interceptors the caller's certificate.  Only a node without certificates skips the check: for
+the methods meant only for nodes, and for local reads from its own event loop.
 """
 
 from __future__ import annotations
@@ -87,6 +88,9 @@ class Guard:
     sees refused calls, whereas ``interceptors`` run inside the check.  ``expiring`` ends calls whose certificates
     expire.  ``backlog`` tracks the calls with a single request, and ``own_calls`` the admitted calls to the program's
     own services.
+
+    Behind a proxy, all clients share a Unix socket.  Their calls are then not counted in ``calls``, and without
+    certificates the limits do not apply to them.
     """
 
     def __init__(

@@ -2,7 +2,7 @@
 
 Rules of this file.  A plain handler may block, so it never runs on the event loop.  Each of its calls gets its own
 thread, because one client's idle streams could exhaust a pool.  The call counts against its client's quotas until that
-thread has ended.
+thread has ended.  A plain function that wraps an ``async`` one with ``functools.wraps`` counts as ``async``.
 """
 
 from __future__ import annotations

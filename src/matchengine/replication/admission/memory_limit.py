@@ -4,6 +4,8 @@ No quota covers gRPC's own buffers: incomplete or unread requests, and responses
 buffers grow with the number of calls, so the client with the most calls and connections is disconnected first, and then
 all clients if that is not enough.  If the process is still too large, it needs the memory for itself, for example for
 the state.  The threshold for disconnecting clients is then raised above the current usage.
+
+Some connections of the gRPC port cannot be found or are spared; see ``connections.py``.
 """
 
 from __future__ import annotations

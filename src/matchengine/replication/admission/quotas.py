@@ -259,7 +259,8 @@ class Turn:
     """Serializes one client's expensive work, and limits it to ``PAUSE_SHARE`` of the time (GCRA).
 
     Do the work inside :meth:`taken`, and charge its duration with :meth:`timed`, :meth:`spend` or
-    :meth:`spend_on_snapshot`.  The charge delays the client's next piece of work.
+    :meth:`spend_on_snapshot`.  The charge delays the client's next piece of work.  Long snapshots may exceed the share,
+    because the delay after them is capped.
     """
 
     def __init__(self) -> None:

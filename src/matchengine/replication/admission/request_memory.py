@@ -3,7 +3,8 @@
 A request stays in memory until it is answered, so clients that send faster than the cluster commits could exhaust the
 node's memory.  Two counters prevent that:
 
-- *Held* bytes are all requests that were read and not answered.  A request is refused if the node has no room for it.
+- *Held* bytes are the requests that were read and not answered.  A request is refused if the node has no room for it.
+  Calls without limits, such as those of other nodes, are not counted.
 - *Started* bytes are the held requests of one client that are being served.  At the client's limit a stream stops
   reading until there is room (backpressure), and a unary call is refused.
 
@@ -25,7 +26,7 @@ from matchengine.errors import BusyError
 
 
 class NodeMemory:
-    """Counts the bytes of all requests that a node has read but not answered, up to ``most`` (0 for no limit).
+    """Counts the bytes of clients' requests that a node has read but not answered, up to ``most`` (0 for no limit).
 
     No client may hold more bytes than would remain free afterwards.  So heavy clients are refused while there is still
     room for the others.
@@ -59,7 +60,7 @@ class RequestMemory:
     """One client's account for both counters, shared by all of its calls; see the module's docstring.
 
     Held bytes count in ``node``.  Started requests may total ``most`` bytes (0 for no limit), but a single larger
-    request may start if it is alone.
+    request may start if it is alone.  A connection for binary orders has an account of its own, with ``most`` 0.
     """
 
     def __init__(self, most: int = 0, node: NodeMemory | None = None, client: str = "") -> None:

@@ -3,7 +3,8 @@
 When a stream breaks, the client cannot know which of its commands were executed.  So every command has a sequence
 number, by which the cluster deduplicates it, and stays queued until its answer arrives.  Commands are written to the
 leader's stream in sequence order, and answers arrive in the same order.  After a break, the queued commands are resent
-to the next leader with the same sequence numbers.
+to the next leader with the same sequence numbers.  If the session itself ends, its unanswered commands fail, and each
+may or may not have been executed.
 
 Rule of this file.  No command gets a sequence number before the first session is open.  So a call that gives up before
 then has no effect, and a failed attempt to open can start over.
@@ -123,8 +124,9 @@ class Assembly(Protocol[A_co]):
 class Ticket(Generic[A]):
     """Tracks one queued command for the caller that awaits its answer.
 
-    ``heard`` is called with each response.  With ``keeps``, the responses are also joined into one result.  ``on_end``
-    is called when the command is answered or the session ends, even if the caller has given up.
+    ``heard`` is called with each response, until the caller gives up.  With ``keeps``, the responses are also joined
+    into one result.  ``on_end`` is called when the command is answered or the session ends, even if the caller has
+    given up.
     """
 
     __slots__ = ("assembly", "future", "heard", "keeps", "on_end")
@@ -242,7 +244,8 @@ class ClientSession(Generic[C, A]):
     async def open(self, timeout_s: float) -> None:
         """Find the leader and open the session, if it is not open yet.
 
-        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
+        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError, and the errors of
+        :meth:`begin_call` and ``before_commands``.
         """
         require_grpc_threads()
         self._begin_open()
@@ -435,8 +438,8 @@ class ClientSession(Generic[C, A]):
     ) -> asyncio.Future[A]:
         """Queue one command, after waiting for room in the window; the future gets its answer.
 
-        ``heard``, if given, is called with every response; a sliced answer has several.  With ``keeps`` the future gets
-        the joined responses, and otherwise only the last one.
+        ``heard``, if given, is called with every response unless the future is cancelled; a sliced answer has several.
+        With ``keeps`` the future gets the joined responses, and otherwise only the last one.
         """
         await self._take_room()
         if self._waiting_in_line:

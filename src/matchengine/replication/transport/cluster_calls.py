@@ -52,7 +52,10 @@ class _NamingChannel:
 
 
 class OtherClusters(grpc.GenericRpcHandler):
-    """Refuses calls meant for a cluster other than ``cluster_id()``; must be added before all services."""
+    """Refuses calls meant for a cluster other than ``cluster_id()``; must be added before all services.
+
+    The exceptions are Status, and the services for joining while this node has no cluster id.
+    """
 
     def __init__(self, node_id: str, cluster_id: Callable[[], str]) -> None:
         self._node_id = node_id

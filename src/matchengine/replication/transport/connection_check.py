@@ -1,9 +1,9 @@
 """Detects and replaces a silently dead connection, as behind a proxy that acknowledges bytes but forwards none.
 
 Rules of this file.  A connection is replaced only if it stays silent while the node responds on a new one, so a slow
-node keeps its connections.  Reads in flight stay on the old connection.  A client dials a second connection only while
-the first is silent, and backs off exponentially if that does not help.  Probes are RPCs rather than HTTP/2 pings,
-because nodes disconnect clients that ping often.
+node keeps its connections.  Reads in flight stay on the old connection, except that calls inside ``until_replaced`` are
+interrupted.  A client dials a second connection only while the first is silent, and backs off exponentially if that
+does not help.  Probes are RPCs rather than HTTP/2 pings, because nodes disconnect clients that ping often.
 """
 
 from __future__ import annotations

@@ -20,8 +20,9 @@ from matchengine.replication.transport.instrumentation import plain_insecure_cha
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
-#: gRPC's default limit for received messages, which nodes keep.  Commands and Raft's requests fit within it.  With a
-#: higher limit, a few clients could fill a node's memory, and stall the node while it reads their requests.
+#: gRPC's default limit for received messages, which a node keeps unless its program raises it.  Commands and Raft's
+#: requests fit within it.  With a higher limit, a few clients could fill a node's memory, and stall the node while it
+#: reads their requests.
 MAX_REQUEST_BYTES: Final = 4 * 1024 * 1024
 #: The size limit for a peer's response.
 _MAX_PEER_RESPONSE_BYTES: Final = 64 * 1024 * 1024

@@ -1,7 +1,7 @@
 """Lets a client read directly from a node that runs in the same event loop, bypassing gRPC.
 
 Over gRPC, the connection, serialization, admission control and a possible detour to another node take longer than the
-read itself.  A local read skips them all.
+read itself.  A local read skips them all.  Only a node without TLS offers local reads.
 """
 
 from __future__ import annotations

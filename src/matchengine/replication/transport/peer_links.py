@@ -23,7 +23,7 @@ class PeerLink:
 
     ``bulk`` carries appends and snapshots; ``urgent`` carries heartbeats, votes and the other calls.  On a single
     connection, heartbeats would wait behind megabytes of entries, and a follower that is catching up could start an
-    election.
+    election.  Both channels also carry probes.
     """
 
     def __init__(self, server: Server, tls: TlsDirectory | None) -> None:

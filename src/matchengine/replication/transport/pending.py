@@ -20,7 +20,7 @@ Decode: TypeAlias = Callable[[Request, Any], Response]
 
 #: The exceptions that mean that a call got no usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)
-#: The status codes of a call to which no server has responded.
+#: The status codes of a call to which no server has responded.  A node of another cluster also sends UNAVAILABLE.
 _SILENCE: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
 
 
