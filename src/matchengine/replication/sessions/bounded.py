@@ -3,7 +3,8 @@
 At level 0, one client can use up all sessions or all memory for answers, and a wrong clock can expire every session.
 From level 1 on, the leader draws random session ids, the number of sessions per client name is limited, and expiry does
 not depend on entry timestamps.  A session is evicted to make room for others only if its cached answers exceed
-:attr:`SessionLimits.allowance`.  The table remembers which sessions have ended, and why.
+:attr:`SessionLimits.allowance`.  The table remembers the sessions that ended most recently, and why, except for those
+that their clients closed.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class BoundedTable(SessionTable):
         super().__init__(limits)
         #: The number of sessions of each client name.
         self.names: dict[str, int] = {}
-        #: The most recently ended sessions by id, oldest first.
+        #: The most recently ended sessions by id, oldest first, without those that their clients closed.
         self.endings: dict[int, Ending] = {}
 
     def adopt(self, table: SessionTable, index: int) -> None:
@@ -138,7 +139,7 @@ class BoundedTable(SessionTable):
         return self._end_all([(i, s) for i, s in self.sessions.items() if s.name == name], index)
 
     def _make_room(self, executing: Session) -> None:
-        """Evict sessions that hold more than their allowance, until all cached answers fit.
+        """Evict sessions that hold more than their allowance, until all cached answers fit or no such session is left.
 
         The session with the oldest unacknowledged answer goes first, because its client is the least likely to come
         back.  The ``executing`` session is spared, or its client could never see the new answer.

@@ -13,8 +13,8 @@ time* is the highest entry timestamp so far; only an explicit repair sets it bac
 
 A command may have an *owner*, such as an account, which the state machine reads from it.  From library level 5 on, a
 key belongs to the owner of the first command that used it.  Another owner's command with that key is executed under the
-key's :func:`second_name`.  A command without an owner always gets the key's first answer, because that is how older
-gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
+key's :func:`second_name`.  A command without an owner gets the key's cached answer, whoever owns the key, because that
+is how older gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
 
 From library level 6 on, the requests in a command's :class:`RequestTable` have keys too.  They share one namespace with
 the keys of whole commands.
@@ -250,7 +250,10 @@ class FirstAnswers:
     # --- keeping and forgetting ------------------------------------------------------------
 
     def remember(self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer) -> None:
-        """Cache the answer to an executed command, and evict the keys that are too old or exceed the memory limit."""
+        """Cache the answer to an executed command, and evict the keys that are too old or exceed the memory limit.
+
+        An oversized answer is cached as FORGOTTEN.  From library level 8 on, some old keys may be left for later calls.
+        """
         # One huge answer, as from an order that sweeps a large book, must not evict everyone else's keys.
         is_large = size_of(answer) > self.limits.first_answer_bytes
         kept = _forgotten(*answered_at(answer)) if is_large else answer

@@ -150,7 +150,10 @@ class SessionMachine:
         self.on_identity: Callable[[], object] = lambda: None
 
     def time_commands(self, timer: StepTimer, costs: CommandCosts) -> None:
-        """Use ``timer`` to cut a slow entry into steps, and record each command's execution time in ``costs``."""
+        """Use ``timer`` to cut a slow entry into steps, and record each command's execution time in ``costs``.
+
+        Commands with a request table are not recorded.
+        """
         self._is_step_over = timer.is_over
         self._costs = costs
 

@@ -13,8 +13,8 @@ The payload of its answer is::
 Rules of this file.  Each request is checked as if it were a separate command with its own key and deadline.  The
 machine gets only the parts of the requests whose status is OK, and is not called if there are none.  A request whose
 key was used, or may have been used and evicted, gets KEY_USED instead of its first answer, which may be large; the
-gateway fetches that answer with a separate command.  In the usual case, where all requests are new and in time, no
-Python loop runs over them.
+gateway fetches that answer with a separate command.  In the usual case, where all requests are new and in time, the
+check needs no Python loop over them.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ class SessionLimits(msgspec.Struct, frozen=True):
         return max(0, self.answer_bytes - self.answer_bytes_per_session) // self.sessions
 
 
-#: The limits of library level 0, and the limits from level 1 on.  The latter leave room for three answers of 176 MB,
+#: The limits of library level 0, and the limits of levels 1 to 7.  The latter leave room for three answers of 176 MB,
 #: which is the size of the answer to a sweep of 1,000,000 orders.
 LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
 #: The limits from level 8 on.  A single caller may fill seven eighths of the cache of idempotency keys.  An order with

@@ -54,7 +54,8 @@ class BackupHeader(msgspec.Struct, frozen=True, kw_only=True):
 
     ``state_hash`` (hexadecimal) is empty if the state machine has none, ``time`` is ISO 8601 in UTC, ``level`` the
     cluster's feature level, and ``members`` the ids of its nodes.  Only format 2 has ``state_bytes``.  ``classes``
-    describes the fields of a :class:`matchengine.Machine`; backups of 0.4.0 and earlier lack it.
+    describes the fields of a :class:`matchengine.Machine`; it is absent if it would exceed ``MAX_CLASSES_BYTES``, if
+    the machine reads its snapshots itself, and in backups of 0.4.0 and earlier.
     """
 
     format: str = FORMAT
@@ -117,7 +118,7 @@ def adding_files(plain: BinaryIO, file: BinaryIO) -> Iterator[Callable[[str, byt
 def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader:
     """Call ``fill`` to write a backup to a temporary file, which is renamed to ``path`` once complete and durable.
 
-    Raises RefusedError if ``path`` exists or cannot be written, and StorageError if what was written is not a backup.
+    Raises RefusedError if ``path`` exists or cannot be created, and StorageError if what was written is not a backup.
     """
     _require_new(path)
     try:

@@ -2,9 +2,9 @@
 
 A node must never use another node's files, nor mistake a directory that has lost files for a new one.  So the process
 holds ``lock`` as long as it runs, and ``node.json`` names the owner and says whether the directory is complete.  A new
-directory becomes complete once all its files have been created, before any of them holds state.  From then on, a
-missing file means data loss.  ``node.json`` also holds the cluster's identity, which a starting node needs before it
-has restored its state.
+directory becomes complete once all its files have been created: on the native backend before any of them holds state,
+on HashiCorp's once Raft has started.  From then on, a missing file means data loss.  ``node.json`` also holds the
+cluster's identity, which a starting node needs before it has restored its state.
 """
 
 from __future__ import annotations
@@ -151,7 +151,7 @@ class DataDir:
 
     @property
     def lock(self) -> int:
-        """The descriptor of the lock.  A child process that inherits it holds the lock as well."""
+        """The descriptor of the lock.  Except on Windows, a child process that inherits it holds the lock as well."""
         assert self._lock is not None
         return self._lock
 
@@ -178,7 +178,10 @@ def _node_file(path: Path) -> Path:
 
 
 def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
-    """Refuse a directory without node.json, unless it is empty and ``create`` is set.  Call this before writing."""
+    """Refuse a directory without node.json, unless it is empty and ``create`` is set.  Call this before writing.
+
+    System files and the leftovers of an interrupted first start do not count as content.
+    """
     if fs.exists(_node_file(path)):
         return
     if not create:

@@ -1,8 +1,8 @@
 """The interface between storage and the operating system, with a reserve of file descriptors.
 
 The log, the stable store, the snapshots and the data directory access the disk only through a :class:`FileSystem`, so
-that a simulator can record calls, lose data or inject errors.  Its methods raise ``OSError``.  A :class:`Fuse` makes
-the first error fatal for the node.
+that a simulator can record calls, lose data or inject errors.  The exception is ``data_dir.is_used``, which checks the
+real disk.  The methods of a file system raise ``OSError``.  A :class:`Fuse` makes the first error fatal for the node.
 """
 
 from __future__ import annotations

@@ -24,6 +24,7 @@ class UntouchedFiles(_UnsyncedFiles):
     """The real file system for read-only inspection: it refuses to create files.
 
     Renames and removals are ignored, so that code which cleans up a directory on opening it changes nothing.
+    Creating a directory and writing to an existing file are not prevented.
     """
 
     def create(self, path: Path) -> int:
