@@ -1,7 +1,7 @@
 """The candidate's side of an election (section 5.2): first a pre-vote (thesis section 9.6), then the vote.
 
 A partitioned server that kept incrementing its term would depose a healthy leader when it rejoins.  So a server first
-asks whether it could win, in a pre-vote that changes no term.
+asks whether it could win, in a pre-vote that changes no term.  The target of a leadership transfer skips the pre-vote.
 """
 
 from __future__ import annotations

@@ -274,7 +274,7 @@ class Leadership:
     # --- answers ---------------------------------------------------------------------------
 
     def _progress(self, peer: ServerId, session: int) -> Progress | None:
-        """The follower's progress, unless ``session`` is from before it was removed and added again."""
+        """The follower's progress, unless ``session`` is from before it was added again or changed its address."""
         progress = self.peers.get(peer) or self._removed.get(peer)
         # The server may have a new disk by now, so an old acknowledgement could credit it with entries that it lacks.
         return progress if progress is not None and progress.session == session else None
@@ -432,7 +432,7 @@ class Leadership:
             core.step_down("no majority of the voters has answered within the lease")
             return
         self.reads.tick()
-        # Send heartbeats even while appends flow: only heartbeats are answered without waiting for the follower's disk.
+        # Send heartbeats even while appends flow: the acknowledgement of new entries waits for the follower's disk.
         for progress in self.peers.values():
             if core.now >= progress.heartbeat_at:
                 send_heartbeat(core, progress, self.reads.newest)

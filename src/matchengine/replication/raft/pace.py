@@ -31,7 +31,8 @@ MEMORY_MS: Final = 30_000
 def latest_answer_s(timing: Timing) -> float:
     """The timeout for a peer's response, in seconds: the widest election timeout, and at least one second.
 
-    Heartbeats and snapshots have their own timeouts in the transport.
+    The transport extends it for large messages and after a call has timed out.  Heartbeats and snapshots have their own
+    timeouts there.
     """
     return max(1.0, WIDEST * timing.election_timeout_ms / 1000)
 

@@ -8,12 +8,12 @@ are sent besides.
     PROBE      an append is sent (sent)                       PROBE, with an outstanding request
     PROBE      a snapshot is sent (sent_snapshot)             SNAPSHOT
     PROBE      an append is acknowledged (matched)            REPLICATE
-    PROBE      refused, unanswered, or our snapshot too old   PROBE, nothing is sent before ``retry_at``
+    PROBE      refused, unanswered, or our snapshot too old   PROBE, only heartbeats before ``retry_at``
     REPLICATE  an append is sent (sent)                       REPLICATE, with less room in the window
     REPLICATE  refused, unanswered (rejected, fell_silent)    PROBE
     REPLICATE  the next entry is compacted away               SNAPSHOT (sent_snapshot) or PROBE (fell_behind)
     SNAPSHOT   installed (matched)                            REPLICATE
-    SNAPSHOT   unanswered or refused (fell_silent)            PROBE, nothing is sent before ``retry_at``
+    SNAPSHOT   unanswered or refused (fell_silent)            PROBE, only heartbeats before ``retry_at``
 
 The leader can neither spin nor hang: sending a request clears the condition that made it due, and every wait has a
 deadline.
@@ -36,7 +36,7 @@ class Mode(IntEnum):
     #: that append's rejection moves ``next`` back: stale rejections would move it back again and again.
     PROBE = 0
     #: The logs match up to ``match``.  ``next`` advances optimistically as entries are sent; the first rejection or
-    #: lost response returns the follower to PROBE.
+    #: lost response returns the follower to PROBE, unless the rejection is stale.
     REPLICATE = 1
     #: The entries that the follower needs are compacted away.  Appends would be refused until the snapshot is
     #: installed.
@@ -77,7 +77,8 @@ class Progress:
 
     def __init__(self, server: Server, session: int, next_index: Index, now: int) -> None:
         self.server = server
-        #: Tags every request, so that responses from before the server was removed and added again can be ignored.
+        #: Tags every append and snapshot, so that responses from before the server was removed and added again can be
+        #: ignored.
         self.session = session
         #: The follower holds our log durably up to here.  ``next`` is greater, unless a search goes back because the
         #: follower has lost entries.

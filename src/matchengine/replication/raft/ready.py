@@ -97,7 +97,7 @@ class Ready(msgspec.Struct, frozen=True):
     requests: tuple[Send, ...] = ()
     responses: tuple[Respond, ...] = ()
     #: Entries for the state machine.  They are committed, and durable on this server; each comes exactly once, in
-    #: order.
+    #: order, unless a snapshot has replaced it.
     apply: tuple[Entry, ...] = ()
     #: Replace the state of the state machine by this snapshot.  Never together with ``apply``, and no ``apply`` follows
     #: before ``Applied(restore.index)``.

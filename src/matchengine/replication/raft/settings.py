@@ -21,6 +21,7 @@ class Timing(msgspec.Struct, frozen=True):
     #: timeout, so that the leader steps down before its followers elect a new one.
     leader_lease_timeout_ms: int
     #: If there are no entries to carry a new commit index, the leader sends it alone this long after the last append.
+    #: While appends follow each other closely, it waits ``RaftConfig.max_lag_ticks`` if that is longer.
     commit_interval_ms: int
 
 
@@ -71,7 +72,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     max_inflight_requests: int = 32
     max_inflight_bytes: int = 8 * 1024 * 1024
     #: While this many appends are unanswered, an append that is not full waits for the next tick, so that more entries
-    #: can join it.
+    #: can join it.  It does not wait if none of the unanswered appends carries entries.
     max_partial_requests: int = 1
     #: While small appends follow each other closely, work that no commit depends on is deferred for up to this many
     #: ticks and batched (see ``replication.py``).  At most ``max_lag_bytes`` of entries are deferred.
@@ -102,7 +103,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
         for name in Timing.__struct_fields__[1:]:
             _check_at_least(1, f"timing.{name}", getattr(t, name))
         for name in self.__struct_fields__[3:]:
-            # 0 is valid for the trailing and lag limits.  Any other limit of 0 would block all progress.
+            # 0 is valid for the trailing and lag limits.  Most other limits would block progress if they were 0.
             _check_at_least(0 if "trailing" in name or "lag" in name else 1, name, getattr(self, name))
         # The leader resends its commit index every half heartbeat timeout.  With a tick longer than the heartbeat
         # interval, that period could round down to 0 ticks, and the leader would resend without a pause.

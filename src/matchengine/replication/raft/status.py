@@ -20,7 +20,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
     session: int
     inflight_requests: int
     inflight_bytes: int
-    #: How many ticks ago the follower last responded.
+    #: How many ticks ago the follower last responded or, if it has not responded yet, its session began.
     last_contact: int
     #: For how many ticks appends have been in flight without an answer.
     unanswered_for: int

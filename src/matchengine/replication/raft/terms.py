@@ -1,4 +1,4 @@
-"""How a server reacts to a message's term, before it looks at anything else in the message (section 5.1).
+"""How a server reacts to a message's term, before it acts on the rest of the message (section 5.1).
 
     message                            its term is below ours            its term is above ours
     AppendEntries, InstallSnapshot     refused; the answer has our term  entered, as a follower of the sender
@@ -8,6 +8,7 @@
     any response                       ignored                           entered, as a follower; the leader is unknown
 
 A pre-vote response is an exception: it echoes the proposed term, so its term is entered only if it is higher still.
+A request whose sender claims our own id or address fails before its term is looked at (``raft.py``).
 
 The term changes in only two other places: a candidate increments it (``Core.become_candidate``), and a server that
 starts with a snapshot of a later term enters that term.  In all cases ``Core`` queues term and vote for the disk, and

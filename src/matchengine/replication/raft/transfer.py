@@ -1,6 +1,6 @@
 """Transferring leadership (thesis section 3.10).
 
-The leader stops accepting proposals, replicates until the target has its whole log, and sends it TimeoutNow.
+The leader stops appending entries, replicates until the target has its whole log, and sends it TimeoutNow.
 """
 
 from __future__ import annotations

@@ -54,8 +54,9 @@ class Role(IntEnum):
 class Entry(msgspec.Struct, frozen=True, gc=False):
     """One entry of the replicated log.
 
-    ``data`` and ``extensions`` are opaque.  ``appended_at`` is the leader's wall clock when it appended the entry, in
-    nanoseconds since the epoch, or 0; no decision of Raft depends on it.
+    ``data`` and ``extensions`` are opaque, except for the ``data`` of a configuration entry.  ``appended_at`` is the
+    leader's wall clock when it appended the entry, in nanoseconds since the epoch, or 0; no decision of Raft depends on
+    it.
 
     The last five fields are set when the entry is executed, and are neither stored nor sent.  ``level`` and
     ``library_level`` are the cluster's feature levels at this entry: the state machine's and this library's.
@@ -90,7 +91,8 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 class HardState(msgspec.Struct, frozen=True, gc=False):
     """The current term and vote, which must be durable before any message that relies on them is sent (figure 2).
 
-    ``voted_for`` is the server id that got this node's vote in ``term``, or ``""``.
+    ``voted_for`` is the server id that got this node's vote in ``term``, or ``""``.  An unknown candidate that
+    announced no id is recorded by its address (see ``terms.ballot_name``).
     """
 
     term: Term = 0
@@ -131,7 +133,8 @@ class SnapshotMeta(msgspec.Struct, frozen=True, gc=False):
     """What a snapshot replaces: the log up to and including ``index``, whose entry had ``term``.
 
     ``configuration`` is the committed configuration at ``index`` and ``configuration_index``
-    the entry that wrote it.  ``size`` is the number of state bytes (0 while unknown).
+    the entry that wrote it, or 1 if a recovery or the restore of a backup has set the members.  ``size`` is the number
+    of state bytes (0 while unknown).
     """
 
     index: Index

@@ -50,7 +50,7 @@ def _may_disturb(core: Core, candidate: ServerId, request: Ballot, *, override: 
     """Whether to consider a candidate at all, given that it could disrupt a working leader (thesis section 4.2.3).
 
     Leader stickiness: candidates are refused while we hear from a leader, unless that leader is transferring its
-    leadership (``override``).
+    leadership (``override``) or is itself the candidate.
     """
     # A non-member may be a removed server, which would keep requesting votes forever.
     if not candidate or not (core.membership.knows(candidate) or _may_know_better(core, request)):

@@ -93,5 +93,5 @@ class Clock(Protocol):
     """The wall clock; only the timestamps of entries use it."""
 
     def now_ns(self) -> int:
-        """Nanoseconds since the Unix epoch."""
+        """Nanoseconds since the Unix epoch, or 0 if entries are to get no timestamp."""
         ...
