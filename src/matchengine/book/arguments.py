@@ -92,15 +92,17 @@ class BookRules(TypedDict, total=False):
     max_amount: Number
     #: How far past the best price a market order may trade, as a price difference.
     collar: Number
-    #: An order that would trade further than this from the last price starts a volatility auction instead.
+    #: An order that would trade further than this from the last price starts a volatility auction instead.  An order
+    #: that cannot wait for the auction, such as an IOC order, is cancelled and starts none.
     band: Number
-    #: An order that would trade further than this from ``reference_price`` starts a volatility auction instead.
+    #: Like ``band``, but measured from ``reference_price``.
     static_band: Number
     #: The centre of the static band.
     reference_price: Number
     #: Cancel the part of an order that would trade outside a band, instead of starting an auction.
     cancel_beyond_band: bool
-    #: The duration of a volatility auction, in the units of the book's clock.  With 0, it lasts until you end it.
+    #: The duration of a volatility auction, in the units of the book's clock.  With 0, it lasts until you or the daily
+    #: schedule change the phase.
     auction_time: SupportsIndex
     #: When the pre-open phase begins every day, in nanoseconds since midnight, UTC.
     pre_open_at: SupportsIndex

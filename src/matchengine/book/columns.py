@@ -5,8 +5,9 @@ argument of a single call.
 
 Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
 parser of a single argument, once per dictionary entry if the column is dictionary-encoded, so the accepted values and
-the errors are the same.  Columns of pandas, Polars and Arrow are recognized by their methods; none of these packages is
-imported.
+the errors are the same.  As exceptions, a column also accepts a whole float or Decimal for an integer, and a timedelta
+or a NumPy datetime for a time.  Columns of pandas, Polars and Arrow are recognized by their methods; none of these
+packages is imported.
 """
 
 from __future__ import annotations

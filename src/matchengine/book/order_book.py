@@ -4,8 +4,9 @@ Research and tests need the exchange's matching without a cluster.  ``OrderBook`
 and takes and returns ordinary prices and quantities instead of ticks and lots.
 
 Rules of this file.  The class and its methods are plain Python, even where the work is compiled, so that subclasses,
-mocks and ``help`` see nothing unusual.  All state is in one ``PlainCalls``, whose lock each call holds while it uses
-the engine.  Pickles refer to this module by name and contain an engine snapshot, so both must stay loadable.
+mocks and ``help`` see nothing unusual; only ``best_bid`` and ``best_ask`` may have compiled getters.  All state is in
+one ``PlainCalls``, whose lock each call holds while it uses the engine.  Pickles refer to this module by name and
+contain an engine snapshot, so both must stay loadable.
 """
 
 from __future__ import annotations
@@ -74,9 +75,9 @@ class OrderBook(_Generic[Value]):
     or NumPy's scalars; they come back as ``Decimal``, or with ``floats`` as the nearest ``float``.  With ``reports``,
     the book keeps execution reports for :meth:`take_reports`.  ``rules`` are the keywords of :meth:`set_rules`.
 
-    A malformed argument raises TypeError or ValueError.  A call that the book's state or rules forbid returns an order
-    with the status ``rejected``.  Neither changes the book.  ``len(book)`` counts its open orders.  Threads may share a
-    book, and it can be copied and pickled.
+    A malformed argument raises TypeError or ValueError.  An order, cancel or amendment that the book's state or rules
+    forbid returns an order with the status ``rejected``.  Neither changes the book.  ``len(book)`` counts its open
+    orders.  Threads may share a book, and it can be copied and pickled.
     """
 
     # The book's own state is in a slot, so ``vars(book)`` holds only what a user or a subclass has added.
@@ -206,7 +207,8 @@ class OrderBook(_Generic[Value]):
 
         The order keeps its ``order_id``, and any value that you omit.  ``quantity`` is the new total including fills,
         or the new open quantity if ``quantity_is_leaves`` is set.  A new price, a larger quantity or ``lose_place``
-        sends the order to the back of the queue.
+        sends the order to the back of the queue.  An untriggered stop queues by its stop price, so only a new
+        ``stop_price`` or a larger quantity sends it back.
         """
         return self.__calls.replace(
             order, order_id, cl_ord_id, account,

@@ -1,8 +1,8 @@
 """Validates the rows of a table, and turns them into the engine's commands.
 
 Rules of this file.  A row means the same as a call of the method that its action names, with the row's cells as
-keywords.  The commands of simple rows are built in bulk with NumPy.  A row with optional terms, such as a stop price,
-goes through the same code as a single call.
+keywords.  The commands of simple rows are built in bulk with NumPy.  A row with optional terms other than
+``time_in_force``, such as a stop price, goes through the same code as a single call.
 """
 
 from __future__ import annotations

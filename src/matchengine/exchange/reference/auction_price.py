@@ -42,10 +42,10 @@ def auction_result(state: State, book: OrderBook) -> Generator[None, None, Aucti
     """The price and volume at which market orders and displayed orders would uncross; icebergs count in full.
 
     The price is chosen by the largest volume, then the smallest surplus, then the side of the surplus, and then the
-    distance from the last price.  Without a last price, the midpoint of the remaining prices is taken.  A price that is
-    not on a valid tick is a candidate only if it is an order's limit, or if it is the last price and market orders are
-    priced at it.  From the level PAYABLE_ORDERS on, a market buy counts at each price only for the lots that its funds
-    and its maximum notional allow there; see :func:`allowances`.
+    distance from the last price.  Without a last price, the midpoint of the remaining prices is taken.  From the level
+    TICK_TABLES on, a price that is not on a valid tick is a candidate only if it is an order's limit, or if it is the
+    last price and market orders are priced at it.  From the level PAYABLE_ORDERS on, a market buy counts at each price
+    only for the lots that its funds and its maximum notional allow there; see :func:`allowances`.
     """
     bid = _best(book, BUY)
     ask = _best(book, SELL)

@@ -740,7 +740,10 @@ def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
 
 
 def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> bool:
-    """Whether a stop order has a valid stop price, trail and flags.  Other orders must have none of them."""
+    """Whether a stop order has a valid stop price, trail and flags.
+
+    Other orders must have none of them, except an order by amount, which has a flag and is not checked here.
+    """
     if not command.is_stop:
         return not (given.stop_price or given.trail or given.flags)
     if given.stop_price <= 0:

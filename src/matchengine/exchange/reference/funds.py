@@ -5,7 +5,8 @@ amount is its hold.
 
 Rules of this file.  The locked balance equals the holds of open orders plus the funds reserved for withdrawals.  A hold
 covers its order however the order is split into fills, so no balance goes negative.  From the level RUNNING_FEES on, an
-order's total fee is its exact fee rounded up once, not once per fill.
+order's total fee is its exact fee rounded up once, not once per fill, unless a rebate is capped or the order had
+fills below that level.
 """
 
 from __future__ import annotations

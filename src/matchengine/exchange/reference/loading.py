@@ -290,7 +290,7 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
                 raise ValueError(f"snapshot: order {record.order_id} is out of price order")
             last_place = place
             is_crossing_ask = not are_stops and 0 < record.key <= book.best(BUY)
-            # The book may be crossed only while orders are collected for an auction.
+            # The book may be crossed only outside continuous trading.
             if is_crossing_ask and book.rules.is_continuous:
                 raise ValueError(f"snapshot: order {record.order_id} crosses the book")
             order = _queued_order(record, instrument, is_stop=are_stops)
@@ -308,7 +308,10 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
 
 
 def _queued_order(record: OrderRecord, instrument: int, *, is_stop: bool) -> Order:
-    """Build an order without its flags and terms.  The key is negative for a bid and for a sell stop."""
+    """Build an order without its flags and terms.  The key is negative for a bid and for a sell stop.
+
+    The sign is the reverse for a stop that waits for a favourable move, so :func:`_load_flags` corrects its side.
+    """
     order = Order(
         order_id=record.order_id,
         account=record.account,

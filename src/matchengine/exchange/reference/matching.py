@@ -2,7 +2,8 @@
 
 The incoming order is the taker (the aggressor), and the resting orders are the makers.  The taker sweeps the other side
 in price-time priority, or pro rata where the instrument says so, until it is filled or is stopped by its limit, its
-funds, its maximum notional, a collar or a price band.  Its remainder then rests or is cancelled.
+funds, its maximum notional, a collar, a price band, self-trade prevention or the clearing house's worst price, or until
+no maker is left.  Its remainder then rests or is cancelled.
 """
 
 from __future__ import annotations

@@ -287,7 +287,7 @@ class OrderBook:
         return max(order.price, best)
 
     def cancels_outliers(self, level: int) -> bool:
-        """Whether resting orders beyond the band are cancelled when a taker meets them."""
+        """Whether resting bids above the band, and asks below it, are cancelled when a taker meets them."""
         return bool(self.rules[Rule.CANCEL_BEYOND_BAND]) and level >= levels.CANCELLED_OUTLIERS
 
     def hold_price(self, order: Order) -> int:

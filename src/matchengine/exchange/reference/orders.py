@@ -61,7 +61,8 @@ class Order(msgspec.Struct, gc=False):
     is_for_day: bool = False
     is_for_auction: bool = False
     is_for_opening: bool = False
-    #: The id of the other OCO leg.  When either leg trades, is triggered or ends, the other is cancelled.
+    #: The id of the other OCO leg.  When either leg trades, is triggered or ends, the other is cancelled.  Below the
+    #: level UNFILLED_LEGS, the other leg stays open if a new leg cannot fill its minimum quantity.
     oco_leg: int = 0
     #: Whether the other leg has traded, been triggered or ended, so that this leg is about to be cancelled.
     oco_cancel_pending: bool = False

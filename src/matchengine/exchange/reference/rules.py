@@ -1,7 +1,7 @@
 """The rules of an instrument: its phase schedule, its tick table, and its limits on price, quantity and notional.
 
-Operators set each rule as one integer.  This module derives from those values when the next phase is due, and which
-prices and quantities an order may have.
+Each rule is one integer, except the tick table.  This module derives from the rules when the next phase is due, and
+which prices and quantities an order may have.
 """
 
 from __future__ import annotations

@@ -28,7 +28,10 @@ class Triggers:
         self._matching = matching
 
     def run(self, book: OrderBook) -> Iterator[None]:
-        """Trigger stops and match crossing pegs until none is left.  A reached stop always goes before a peg."""
+        """Trigger stops and match crossing pegs until none is left, unless a phase change or the end of day is due.
+
+        A reached stop always goes before a peg.
+        """
         while book.waiting and not self._is_overdue(book):
             yield from self._pass_last_price(book)
             # No stop is triggered outside continuous trading.
