@@ -98,7 +98,7 @@ _Steps: TypeAlias = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
 class MatchingEngine(EngineQueries):
-    """Matches the orders of several instruments in price-time priority, at the feature level ``level``.
+    """Matches the orders of several instruments in price-time priority or pro rata, at the feature level ``level``.
 
     The cost of most queries grows with the size of the result; a depth query costs per price level, not per order.
     ``seed`` seeds the kernel's hash tables.  If it is secret, clients cannot choose ids that collide.  Answers and

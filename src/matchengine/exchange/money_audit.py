@@ -80,9 +80,10 @@ class MoneyAudit:
     - The movements add up to the balances, and a fill's movements match its price and quantity.
 
     Reports do not always show the price at which a buy without a limit holds funds.  That price is unknown for a market
-    buy in an auction, and for a trailing stop that was amended or predates the audit.  While an account has such an
-    order, it may have more locked than the audit computes.  Nor do reports show how an order's fees were rounded, so
-    the hold of a partly filled buy is checked to within one unit.
+    buy in an auction, and for a trailing stop that was amended, predates the audit, or trails from a trade that
+    predates it.  While an account has such an order, it may have more locked than the audit computes.  Nor do reports
+    show how an order's fees were rounded, so the hold of a partly filled buy is checked to within one unit.  A buy that
+    predates the audit or the level RUNNING_FEES is checked to within one unit per lot until its next fill.
 
     ``assets(instrument)`` returns an instrument's assets as they are after the batch that is being fed.
     """

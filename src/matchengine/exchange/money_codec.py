@@ -231,9 +231,9 @@ class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
     ``number`` identifies the asset, instrument, request or trade; with NUMBER_SKIPPED, it is the number that the source
     has to use next.  ``is_repeat`` means that the request was a retry: this is its original outcome, and nothing has
     changed.  ``account``, ``asset`` and ``amount`` repeat the funding request, or the withdrawal that it posts or
-    voids.  With INSUFFICIENT_FUNDS, for a bust too, the account needs ``amount`` and has only ``available``.  From
-    level 8 on, a bust counts the funds held by an account's orders as available, unless that account is covering
-    another's shortfall.
+    voids; they are 0 if the request or its group is refused because of a number or a source.  With INSUFFICIENT_FUNDS,
+    for a bust too, the account needs ``amount`` and has only ``available``.  From level 8 on, a bust counts the funds
+    held by an account's orders as available, unless that account is covering another's shortfall.
     """
 
     reason: int

@@ -61,7 +61,7 @@ class AuctionResult(msgspec.Struct, frozen=True, gc=False):
 class DaySummary(msgspec.Struct, frozen=True, gc=False):
     """The open, high and low prices and the volume of the current trading day.
 
-    All are 0 without a trade.
+    All are 0 without a trade.  From level 7 on, a closed instrument keeps those of its last trading day.
     """
 
     open: int

@@ -45,7 +45,7 @@
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention | u8 flags
                       | i32 fee rounding
     trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the next to move first
-    recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders, by id
+    recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders in the books, by id
     a recorded order = u64 order id | i64 quantity | i64 entry time | i64 time of the last report | u8 parts
                       | u8 order type | u8 time in force | u8 flags | notional and attributes, as in a full report
     futures    = see :mod:`matchengine.exchange.futures.snapshot`; from format 11 on
@@ -198,7 +198,7 @@ class ExchangeSnapshotReader:
     """Reads a snapshot and validates all but its client ids, orders and futures; raises ValueError for invalid data.
 
     The constructor reads everything before ``sequences``.  Call the methods in the order of the sections, and exhaust
-    each iterator.  An iterator is empty if the snapshot's level does not have its section.
+    each iterator.  Except for :meth:`books`, an iterator is empty if the snapshot's level does not have its section.
     """
 
     def __init__(self, chunks: Iterable[bytes]) -> None:

@@ -1,4 +1,4 @@
-"""The trading vocabulary: enums that use FIX's names and codes wherever FIX has them.
+"""The trading vocabulary: enums that mostly use FIX's names and codes where FIX has them.
 
 Prices are ticks and quantities are lots, both signed 64-bit integers.
 """
@@ -47,7 +47,8 @@ class OrdType(IntEnum):
 class TimeInForce(IntEnum):
     """TimeInForce (FIX 59): day, good till cancel, immediate or cancel, fill or kill, good till date.
 
-    An AT_THE_OPENING or AT_THE_CLOSE order takes part in that one auction only.
+    From level 4 on, an AT_THE_OPENING or AT_THE_CLOSE limit order takes part in that one auction only.  A market order
+    that waits takes part in whichever auction comes next.
     """
 
     DAY = 0
@@ -203,7 +204,7 @@ class ConditionFlag(IntEnum):
     #: Reject the command if the last trade has already reached its stop price or activation price.
     REJECT_IF_REACHED = 8
     #: The command depends on the order that the last unlinked command entered.  It is attempted only if that order is
-    #: open, and if the command is rejected, that order is cancelled.
+    #: open.  If the command is rejected, that order is cancelled, unless the reason is ACCOUNT_NOT_GRANTED.
     LINKED = 16
     #: A NEW cancels another order first.  If the cancel fails, the NEW is entered only with ALLOW_CANCEL_FAILURE.
     CANCEL_FIRST = 32
@@ -216,7 +217,8 @@ class Trail(IntEnum):
     """How an order's stop price is interpreted: as a price, or as a trailing distance."""
 
     PRICE = 0
-    #: The stop trails the last trade at this distance, in ticks or in hundredths of a percent.
+    #: The stop trails the last trade at this distance, in ticks or in hundredths of a percent.  In a contract, it can
+    #: trail the mark price instead.
     TICKS = 1
     PERCENT = 2
 
@@ -292,8 +294,8 @@ class Rule(IntEnum):
     MAX_AMOUNT = 7
     #: How far beyond the best price a market order may trade.
     COLLAR = 8
-    #: The dynamic price band: how far from the last price an order may trade before a volatility auction begins.
-    #: AUCTION_TIME is the duration of that auction.
+    #: The dynamic price band: how far from the last price an order may trade.  Beyond it, a volatility auction begins,
+    #: or the order is cancelled with BEYOND_BAND.  AUCTION_TIME is the duration of that auction.
     BAND = 9
     AUCTION_TIME = 10
     #: When the current volatility auction ends, and when the next automatic phase change is due.  Read-only.
@@ -301,8 +303,9 @@ class Rule(IntEnum):
     DUE = 12
     #: If 1, the exchange tracks positions: every fill is booked to the positions of both accounts.
     POSITIONS = 13
-    #: Fee rates, in millionths of the notional.  They apply if the instrument has assets or tracks positions.  In an
-    #: auction, both sides are makers.  If fees are paid in the quote asset, a negative maker fee is a rebate.
+    #: Fee rates, in millionths of the notional.  They apply if the instrument has assets or tracks positions, unless
+    #: the account has its own rates.  If fees are paid in the quote asset, a negative maker fee is a rebate, at a rate
+    #: no higher than the taker's.  In an auction, both sides are makers, and there is no rebate.
     MAKER_FEE = 14
     TAKER_FEE = 15
     #: The daily schedule: when each phase begins, in nanoseconds since midnight UTC.  Midnight itself is written as
@@ -312,7 +315,7 @@ class Rule(IntEnum):
     OPENING_AUCTION_AT = 18
     CLOSING_AUCTION_AT = 20
     CLOSED_AT = 21
-    #: If 1, an aggressor that cannot clear a price level is allocated pro rata among the orders resting there.  The
+    #: If 1, an aggressor that cannot clear a price level is allocated pro rata among the displayed orders there.  The
     #: remainder is allocated by time priority.
     PRO_RATA = 22
     #: The minimum pro-rata allocation.  Smaller allocations are dropped, and their quantity joins the remainder.
@@ -332,10 +335,11 @@ class Rule(IntEnum):
     #: Ranges are added in ascending order, and a value and quantity of 0 clear the table.  A tick table overrides
     #: PRICE_DIGITS.  From level 3 on.
     PRICE_STEP = 30
-    #: If 1, the answer to a command omits the reports about other accounts' orders.  From level 3 on.
+    #: If 1, the answer to a trader's command omits the reports about other accounts' orders.  From level 3 on.
     ANONYMOUS = 31
     #: If 1, an order that would trade beyond the band starts no volatility auction.  Its remainder is cancelled, except
-    #: that a floating peg rests instead.  From level 4 on.
+    #: that a floating peg rests instead.  From level 4 on.  From level 7 on, a displayed bid above the band or ask
+    #: below it is also cancelled when an aggressor reaches it.
     CANCEL_BEYOND_BAND = 32
     #: The static price band, around a reference price that only commands and auctions set.  From level 6 on.
     STATIC_BAND = 33
@@ -371,17 +375,19 @@ class Listing(IntEnum):
 class Limit(IntEnum):
     """A risk limit or setting of an account.  A limit that was never set is 0, except for the two fee rates.
 
-    The limits from MAX_ORDER_QUANTITY on are set per instrument; the others apply across all instruments.
+    The limits from MAX_ORDER_QUANTITY on are set per instrument; the others apply across all instruments.  From level
+    11 on, the limits on size and open orders do not stop an order that closes a position in a contract at once.
     """
 
-    #: If 1, the account can only cancel and reduce.  Setting this cancels its open orders.
+    #: If 1, the account can only cancel and reduce orders.  Setting this cancels its open orders.  The account can
+    #: still move money and change its futures settings.
     BLOCKED = 1
     #: Accounts in the same group count as one owner for self-trade prevention.
     GROUP = 2
     #: Maximum number of open orders.
     MAX_ORDERS = 3
     #: Rate limit: the maximum number of NEW and REPLACE commands in each second of exchange time.  Cancels and
-    #: reductions do not count.
+    #: reductions do not count, except for a reduction by REPLACE below level 7.
     MAX_RATE = 4
     #: Read-only counters for MAX_ORDERS and MAX_RATE: the number of open orders, the second that is being counted, and
     #: the number of commands counted in that second.  Each counter runs only while its limit is set.
@@ -391,7 +397,8 @@ class Limit(IntEnum):
     #: Maximum quantity of one order, in lots, and maximum notional of one order.
     MAX_ORDER_QUANTITY = 8
     MAX_ORDER_AMOUNT = 9
-    #: Maximum net position, long or short, in lots.
+    #: Maximum net position, long or short, in lots.  From level 11 on, it applies to each position of hedge mode
+    #: separately.
     MAX_POSITION = 10
     #: The account's own fee rates, which override the instrument's rates; NO_OWN_RATE unless set.  From level 13 on.
     MAKER_FEE = 11
@@ -462,7 +469,10 @@ class UpdateAction(IntEnum):
 
 
 class Reason(IntEnum):
-    """Why a command was rejected, or an order cancelled without a request.  The numbers never change."""
+    """Why a command was rejected, or an order was ended or reduced without a request.  The numbers never change.
+
+    AUCTION is an exception: it marks a trade.
+    """
 
     #: There is no reason: the command was accepted.
     NONE = 0
@@ -530,12 +540,13 @@ class Reason(IntEnum):
     UNKNOWN_COMMAND = 30
     #: A flag, such as post-only or self-trade prevention, is unknown or does not apply to this command.
     INVALID_FLAGS = 31
-    #: The batch has a wrong header, length or structure, and has changed nothing.
+    #: The batch has a wrong header, length or structure, or needs a higher feature level.  It has changed nothing.
     MALFORMED_BATCH = 32
     #: The expire time is missing or has passed, or is given for a time in force other than GTD.  For a CANCEL_ALL, the
     #: delay is invalid.
     INVALID_EXPIRE_TIME = 33
-    #: An attribute or a condition does not apply to this command.
+    #: An attribute, a condition or a futures term does not apply to this command, or a limit order by amount needs a
+    #: higher feature level.
     TERMS_NOT_ALLOWED = 34
     #: The instrument does not accept this command in its current phase.
     NOT_IN_THIS_PHASE = 35
@@ -551,7 +562,8 @@ class Reason(IntEnum):
     NO_PRICE_FOR_PEG = 39
 
     # unsolicited cancels
-    #: The unfilled part of an immediate-or-cancel order was cancelled.
+    #: The unfilled part of an immediate-or-cancel order was cancelled.  In a contract, an order that closes a position
+    #: at once is treated as immediate-or-cancel if it exceeds a limit or lacks margin.
     IOC_REMAINDER = 40
     #: The unfilled part of a market order was cancelled.
     MARKET_REMAINDER = 41
@@ -563,9 +575,11 @@ class Reason(IntEnum):
     SELF_TRADE_PREVENTED = 44
     #: The order was cancelled, because its minimum quantity could not be filled.
     MIN_QUANTITY_UNFILLED = 45
-    #: The remainder of a market order was cancelled, because it would trade beyond the collar.
+    #: The remainder of a market order was cancelled, because it would trade beyond the collar or, in a contract, too
+    #: far from the mark price.
     BEYOND_COLLAR = 46
-    #: The order was valid only for an auction, and the part that the auction did not fill was removed.
+    #: The order was valid only for an auction, or was a market order that waited for one.  The part that the auction
+    #: did not fill was removed.
     AUCTION_REMAINDER = 47
     #: The order was cancelled, because its other OCO leg traded, triggered or ended, or a linked command was rejected.
     PARTNER_DONE = 48
@@ -575,7 +589,7 @@ class Reason(IntEnum):
     # instrument definitions
     #: An instrument with this symbol is already listed.
     DUPLICATE_INSTRUMENT = 50
-    #: The instrument's symbol, decimals, tick size or lot size are invalid.
+    #: The instrument's symbol, decimals, tick size or lot size are invalid, or the definition's action is unknown.
     INVALID_INSTRUMENT = 51
     #: The exchange has used all its instrument numbers.
     TOO_MANY_INSTRUMENTS = 52
@@ -598,7 +612,7 @@ class Reason(IntEnum):
     #: The account has as many open orders as its limit allows.
     TOO_MANY_ORDERS = 61
     #: The account has reached its limit of new orders and amendments for this second.  Cancels and reductions do not
-    #: count.
+    #: count, except for a reduction by REPLACE below machine level 7.
     TOO_FAST = 62
     #: Together with the account's open orders, the order could take the position beyond the account's limit, or beyond
     #: the largest position that the contract allows.
@@ -621,7 +635,8 @@ class Reason(IntEnum):
     #: reduced with this reason if its account cannot pay for further fills or, in a contract, for their loss against
     #: the mark price.
     INSUFFICIENT_FUNDS = 68
-    #: An order by amount finds no price on the other side of the book.
+    #: An order by amount finds no price on the other side of the book.  In a contract, a market order finds neither
+    #: such a price nor a mark price.
     NO_LIQUIDITY = 69
 
     # assets
@@ -637,8 +652,8 @@ class Reason(IntEnum):
     ASSETS_ARE_FIXED = 74
 
     # funding
-    #: The amount of a deposit, transfer, withdrawal or change of isolated margin is 0.  In futures, an amount with more
-    #: decimals than the asset allows is also invalid.
+    #: The amount of a deposit, transfer, withdrawal or change of isolated margin is 0, or has more decimals than the
+    #: asset allows.  For a deposit, transfer or withdrawal, it may also be malformed, negative or too large.
     INVALID_AMOUNT = 75
     #: A transfer names the same account as sender and recipient.
     SAME_ACCOUNT = 76
@@ -670,7 +685,7 @@ class Reason(IntEnum):
     ORDER_HAS_ENDED = 88
 
     # frozen accounts
-    #: The account is frozen, so no money can leave it.
+    #: The account is frozen, so it cannot start a withdrawal, transfer money to another account or cover a bust.
     ACCOUNT_FROZEN = 89
     #: The exchange has its maximum number of frozen accounts.
     TOO_MANY_FREEZES = 90
@@ -705,8 +720,8 @@ class Reason(IntEnum):
     INSUFFICIENT_MARGIN = 101
     #: The amount exceeds what can be transferred out of the spot balance, the cross wallet or the isolated wallet.
     NOT_TRANSFERABLE = 102
-    #: The order may only reduce a position, and not enough of the position is left.  The order was rejected, cancelled
-    #: or reduced.
+    #: The order may only reduce a position, and not enough of the position is left; or the order ends with a position,
+    #: and there is none.  The order was rejected, cancelled or reduced.
     NOTHING_TO_REDUCE = 103
     #: The position side is unknown or does not fit the account's position mode, or a reduce-only order would increase
     #: that side's position.  Also, the insurance fund's position mode cannot be changed.
