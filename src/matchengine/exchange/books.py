@@ -1,8 +1,9 @@
 """The interface between the engine and the order books, which the kernel and the reference book both implement.
 
 Rules of this file.  Given the same calls, both implementations return the same results, byte for byte.  Results depend
-neither on the hash seed nor on how a batch is divided into steps.  The engine passes only instruments that exist, and
-numbers that fit their fields.
+neither on the hash seed nor on how a batch is divided into steps.  The exceptions are the order of results that come
+"in any order", the number of steps, and ``bytes_to_copy``.  The engine passes only instruments that exist, and numbers
+that fit their fields.
 """
 
 from __future__ import annotations
@@ -246,7 +247,10 @@ class Books(OpenOrders, Protocol):
         """How many accounts count towards MAX_ACCOUNTS."""
 
     def has_room_for(self, account: int) -> bool:
-        """Whether the account is, or can become, one of the first MAX_ACCOUNTS accounts.  Only those may trade."""
+        """Whether the account is, or can become, one of the first MAX_ACCOUNTS accounts.
+
+        From level 2 on, only those may enter new orders.
+        """
 
     def has_room_for_all(self, accounts: set[int]) -> bool:
         """Whether the new accounts among these could all be registered without exceeding MAX_ACCOUNTS."""
@@ -314,7 +318,7 @@ class Books(OpenOrders, Protocol):
         """Whether the book is crossed, or has hidden orders or a stop that the last price has reached."""
 
     def book_sequence(self, instrument: int) -> int:
-        """The sequence number of the last report about an instrument."""
+        """The last sequence number that an instrument has given to a report."""
 
     def last_price(self, instrument: int) -> int:
         """The price of the last trade, or 0."""

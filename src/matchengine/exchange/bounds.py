@@ -24,7 +24,7 @@ OWN_RATES: Final[dict[int, Rule]] = {Limit.MAKER_FEE: Rule.MAKER_FEE, Limit.TAKE
 
 
 class RuleValues(NamedTuple):
-    """A rule's unit, its highest value, and the feature level that introduced it."""
+    """A rule's unit, its highest value, and the feature level that introduced it (0 for the first rules)."""
 
     unit: Unit = Unit.NONE
     highest: int = MAX_INT64
@@ -32,7 +32,7 @@ class RuleValues(NamedTuple):
 
 
 #: The unit and the valid values of each rule.  Python code validates, formats and converts rules by this table; the
-#: kernel has its own checks.
+#: kernel has its own checks.  :func:`is_rule_value` has special cases for PHASE, END_DAY and a negative MAKER_FEE.
 RULES: Final[dict[int, RuleValues]] = {
     Rule.PHASE: RuleValues(),
     Rule.LOW_PRICE: RuleValues(Unit.TICKS),

@@ -6,8 +6,8 @@ calendar's definition into instants and replicates those through the log.
 Rules of this file.  A definition is opaque text here.  Between two batches, every stored instant is later than the
 exchange time.  A calendar never ends a halt.  It starts phases by rule changes, as an operator would.  From the level
 SCHEDULED_UNCROSSINGS on, changing a calendar's definition or instruments never causes a trade, and the books end the
-trading day themselves.  The calendar must pass them the day's end time (``end_day_at``) before they process other due
-events.
+trading day and close the instrument themselves.  The calendar must pass them the day's end time (``end_day_at``) before
+they process other due events.
 
 ::
 

@@ -20,7 +20,7 @@ MAX_TEXT_ID: Final = 36
 #: The lowest number of a hashed text id.
 FIRST_TEXT: Final = 2**63
 #: How many text ids are stored before eviction begins.  The oldest ids are evicted first.  The ids of open orders count
-#: towards this number, but are never evicted.
+#: towards this number, but are never evicted.  The exception is a conditional futures order, which keeps its own copy.
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.

@@ -1,8 +1,8 @@
 """Packs and unpacks commands, batches, answers and reports by named fields.
 
-docs/specifications/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit
-its field, and bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is
-valid.
+docs/specifications/layout.md describes the bytes.  Prices are ticks and quantities are lots.  Packing a command or a
+report with a value that does not fit its field raises ValueError, and so does unpacking a batch or an answer that does
+not have the layout.  Other functions may raise ``struct.error``.  Only the exchange checks whether a command is valid.
 
 Rules of this file.  Only this package uses the structs of ``layout.py`` for these records.  Compiled code uses
 ``kernel/records.pxd``, and NumPy code uses the dtypes in ``book/rows.py`` and ``book/replays.py``.  Code that scans

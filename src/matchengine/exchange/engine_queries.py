@@ -187,10 +187,11 @@ class EngineQueries:
         return self._books.auction_result(self._known(instrument))
 
     def book_sequence(self, instrument: int) -> int:
-        """The sequence number of the last report about an instrument.
+        """The last sequence number that an instrument has given to a report.
 
         From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections, which
-        only their sender gets, have no number.
+        only their sender gets, have no number.  Reports of movements and busts, and those that the clearing house
+        writes itself, are numbered only for their account.
         """
         return self._books.book_sequence(self._known(instrument))
 
@@ -281,7 +282,10 @@ class EngineQueries:
         return {number: position for number in sorted(numbers) if (position := self._books.position(account, number))}
 
     def fee_rates(self, account: int, instrument: int) -> FeeRates:
-        """The account's own rates, or else the instrument's; KeyError for an unknown instrument."""
+        """The account's own rates, clamped to what the instrument allows, or else the instrument's rates.
+
+        Raises KeyError for an unknown instrument.
+        """
         if market := self.futures.markets.get(instrument):
             return FeeRates(maker=market.contract.maker_fee(account), taker=market.contract.taker_fee(account))
         assets = self.instrument_assets(instrument)

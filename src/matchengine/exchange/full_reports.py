@@ -245,7 +245,8 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
     ``orig_text_id`` are empty for numeric client ids.
 
     In an instrument with assets, the reports of an order have a ``balance``, except for rejections and status reports.
-    A fill also has a ``settlement``, with the fee.  In a futures contract, reports have ``futures`` instead.
+    A fill also has a ``settlement``, with the fee.  The bust of a fill from before the instrument had assets has
+    neither.  In a futures contract, the reports of an order have ``futures`` instead, except for rejections.
     """
 
     sequence: int = 0

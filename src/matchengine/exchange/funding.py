@@ -1,14 +1,15 @@
 """Deposits, transfers and withdrawals, each executed exactly once, however late it is retried.
 
 A source, such as a payment system, numbers its requests consecutively, so one counter per source is enough to
-deduplicate them for ever.
+deduplicate them for ever.  A request with the number 0 takes the next number, so its retry is not recognized here.
 
-Rules of this file.  Only the request with a source's next number is executed.  A refusal also consumes the number, so a
-request that failed once cannot succeed on a retry.  Outcomes are remembered only for the most recent requests.  A
-withdrawal never times out, because the bank may already have paid.
+Rules of this file.  Only the request with a source's next number is executed, except that a post or a void carries the
+number of its withdrawal.  A refusal also consumes the number, so a request that failed once cannot succeed on a retry.
+Only a request that is out of sequence, or whose source is one too many, consumes no number.  Outcomes are remembered
+only for the most recent requests.  A withdrawal never times out, because the bank may already have paid.
 
 An all-or-nothing group of requests is checked as a whole before any money moves.  It consumes all of its numbers, or
-none if any is out of sequence.
+none if any is out of sequence or has a source that is one too many.
 """
 
 from __future__ import annotations

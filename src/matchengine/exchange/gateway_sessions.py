@@ -49,7 +49,7 @@ _TABLE: Final = Struct("<QI")
 class SessionAction(IntEnum):
     """What a change does to a session; the numbers are part of the layout."""
 
-    #: Take the session over from any gateway that has it.  It is created if it does not exist.
+    #: Take the session over from any gateway that has it.  It is created if it does not exist and there is room.
     CLAIM = 1
     #: Store the sequence numbers, if the change carries the session's current epoch.
     STORE = 2
@@ -134,7 +134,7 @@ def is_session_name(name: str) -> bool:
 
 
 class GatewaySessions:
-    """The sessions by their names; at most MAX_GATEWAY_SESSIONS.  ``last_epoch`` counts all claims so far."""
+    """The sessions by their names; at most MAX_GATEWAY_SESSIONS.  ``last_epoch`` counts the accepted claims."""
 
     def __init__(self, sessions: Mapping[str, GatewaySession] = {}, last_epoch: int = 0) -> None:
         self._sessions = dict(sessions)

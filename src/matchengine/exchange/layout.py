@@ -83,8 +83,9 @@ ANSWER_HEADER: Final = Struct("<BBHIq")
 #: ``orig_cl_ord_id``; a REPLACE with a non-zero ``cl_ord_id`` gives the order that id.  The ``quantity`` of a REDUCE is
 #: what to take off.  ``invalid`` is 0, or the :class:`~matchengine.exchange.types.Reason` for a fault that was found
 #: before matching, such as a malformed price or an account that is not granted.  The engine rejects the command with
-#: that reason, so that the rejection is part of the replicated history as well.  A SET_RULE has the
-#: :class:`~matchengine.exchange.types.Rule` as its side, and the rule's value as its price.
+#: that reason, so that the rejection is part of the replicated history as well.  A reason that gateways may not give
+#: becomes UNKNOWN_COMMAND.  A SET_RULE has the :class:`~matchengine.exchange.types.Rule` as its side, and the rule's
+#: value as its price.
 COMMAND: Final = Struct("<BBBBIIIQQqq")
 #: exec_type, ord_status, side, reason, command, instrument, account,
 #: order_id, cl_ord_id, orig_cl_ord_id, trade_id, price, last_px, last_qty, leaves_qty, cum_qty

@@ -26,7 +26,7 @@ LINKED_ORDERS: Final = 2
 #: An iceberg's quantity is at most ``MAX_PARTS`` times its display quantity.
 BOUNDED_ICEBERGS: Final = 2
 #: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could add one, and from this level on
-#: such an account's new orders are rejected.
+#: such an account's new orders are rejected.  The exceptions are a contract's fee account and its insurance fund.
 BOUNDED_ACCOUNTS: Final = 2
 CANCEL_TIMERS: Final = 2
 TEXT_IDS: Final = 2
@@ -125,7 +125,7 @@ MORE_SOURCES: Final = 8
 #: phase changes, and any node may become the leader.
 SPECIAL_DAYS: Final = 8
 #: An order's fee is rounded as a running total instead of per fill, and its hold as a whole instead of per lot.  In
-#: instruments without assets, fees are summed without rounding.
+#: spot instruments without assets, fees are summed without rounding.  A futures contract rounds each fill's fee down.
 RUNNING_FEES: Final = 8
 #: In an auction, a market buy counts only for the quantity that its account can afford.  A market buy that cannot
 #: afford one lot starts no volatility auction.  Funds for a minimum quantity are checked at the prices on offer.
@@ -148,7 +148,8 @@ TWO_STOP_LEGS: Final = 9
 FUTURES: Final = 10
 
 #: In a contract: limits on size and open orders do not stop an order that closes a position at once, the position limit
-#: counts the open position, no trade causes a loss that the wallet cannot pay, and each funding payment is made once.
+#: counts the open position, and each funding payment is made once.  While the mark price is pinned, no trade in the
+#: book causes a loss that the wallet cannot pay, unless the account is exempt from margin.
 #: An order with ENDS_WITH_POSITION requires an open position, and an account has a cancel timer per contract.  A
 #: SET_MARK can name the mark price that it replaces, and is then ignored if an operator has set a different one.
 FAIR_CONTRACTS: Final = 11
