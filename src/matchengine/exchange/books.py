@@ -40,7 +40,7 @@ class BatchOutcome(msgspec.Struct, gc=False):
 
     ``answer`` has all reports about the commands; if it has several chunks, the first is only the header.  ``notices``
     has the same form, and reports time-driven events, such as expiries, that preceded the commands.  It is empty if
-    there were none.
+    there were none.  MOVEMENT reports are only in ``full_reports``, except for a futures event that answers a command.
 
     The other fields are empty unless the books were created with ``is_recorded``.  ``full_reports`` begins with the
     full reports of the notices.  ``phases`` has (instrument, phase) for each phase change.  ``sequences`` has
