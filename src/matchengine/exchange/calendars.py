@@ -111,7 +111,7 @@ class Instant(NamedTuple):
 
 
 class Timetable(msgspec.Struct, frozen=True):
-    """The ``instants`` of a ``definition`` up to the time ``until``; ``phase`` applies before the first instant."""
+    """A calendar's scheduled events up to the time ``until``.  ``phase`` is the phase before the first event."""
 
     definition: str
     phase: int

@@ -27,7 +27,7 @@
                  the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
                  | u32 frozen accounts | u32 account*, rising; the frozen accounts from format 9 on
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*, the ranges of the tick tables
-    unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
+    unseen     = i64 last turn | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
     block      = u16 orders | u16 terms | order* | terms*
     order      = u64 order id | u64 cl_ord_id | u32 account | i64 key | i64 leaves | i64 cum | u8 flags
@@ -44,7 +44,7 @@
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention | u8 flags
                       | i32 fee rounding
-    trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the next to move first
+    trailing   = block* of (u64 order id | i64 mark | i64 distance): buys by falling mark, then sells by rising mark
     recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders in the books, by id
     a recorded order = u64 order id | i64 quantity | i64 entry time | i64 time of the last report | u8 parts
                       | u8 order type | u8 time in force | u8 flags | notional and attributes, as in a full report
@@ -52,7 +52,9 @@
 
 An order's key is its price, or the stop price of an untriggered stop, and is negated for bids and for sell stops.  A
 negative ``cum`` marks an order that has a terms record; its executed quantity is -1 - ``cum``.  A stop that was
-reached but not yet triggered (from level 4 on) has the key that triggers first, and ``hidden`` holds its stop price.
+reached but not yet triggered (from level 4 on) has a key that any trade would trigger, and ``hidden`` holds its stop
+price.
+
 A take-profit order has the key of a stop on the other side.  Trailing stops that are not active yet come after the
 other stops, beginning with those that wait for a falling price.  Their key is the activation price, negated if they
 wait for a falling price, and ``hidden`` holds the trailing distance.  An active trailing stop's ``mark`` is the high or

@@ -487,8 +487,8 @@ class Reason(IntEnum):
     INVALID_SIDE = 4
     #: The order type is unknown, or needs a higher feature level.
     INVALID_ORD_TYPE = 5
-    #: The time in force is unknown, needs a higher feature level, or is not allowed for the order type or in a
-    #: contract.
+    #: The time in force is unknown, needs a higher feature level, or is not allowed for this order type or for
+    #: futures.
     INVALID_TIME_IN_FORCE = 6
     #: The client id is 0, or is not a valid text id.
     INVALID_CL_ORD_ID = 7

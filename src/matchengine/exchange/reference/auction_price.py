@@ -178,7 +178,10 @@ class _Auction:
         return price
 
     def _candidates(self) -> Generator[None, None, list[int]]:
-        """The prices worth trying; the caller also tries their neighbours.  The curves change only at limit prices."""
+        """The prices worth trying; the caller also tries their neighbours.
+
+        Without allowances, demand and supply change only at limit prices, so those are the only candidates.
+        """
         limits = sorted(map(abs, self._demand.keys + self._supply.keys))
         if not self._has_allowances:
             return limits

@@ -459,7 +459,7 @@ class Checks:
         return NO_REASON
 
     def _replaced_order(self, command: DecodedCommand, order: Order) -> Reason:
-        """Check that the order may take the client id, the prices and the quantity of a REPLACE."""
+        """Check that a REPLACE's new client id, prices and quantity are valid for this order."""
         namesake = self._state.find(command.account, command.cl_ord_id)
         if namesake and namesake is not order:
             return Reason.DUPLICATE_CL_ORD_ID

@@ -233,7 +233,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def is_open(self) -> bool:
-        """Whether the opening has succeeded.  The session may have ended since."""
+        """Whether the session was opened successfully.  It may have ended since."""
         return self._opening.has_succeeded
 
     @property

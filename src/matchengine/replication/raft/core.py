@@ -221,7 +221,7 @@ class Core:
         self.outbox.notices.append(text)
 
     def ms(self, ticks: int) -> int:
-        """Ticks in milliseconds."""
+        """Convert ticks to milliseconds."""
         return ticks * self.config.timing.tick_ms
 
     def contradict(self, token: int, error: str) -> None:

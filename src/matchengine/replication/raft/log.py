@@ -96,7 +96,7 @@ class RaftLog:
         return self.first_index + (self._base_term is None)
 
     def term(self, index: Index) -> Term | None:
-        """The term at ``index``; None outside the log, except that it may be known just before ``first_index``."""
+        """The term at ``index``, or None if the log lacks it.  The term at ``first_index - 1`` may still be known."""
         at = index - self._base - 1
         if 0 <= at < len(self._entries):
             return self._entries[at].term

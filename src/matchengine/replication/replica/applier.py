@@ -639,7 +639,7 @@ _MAX_PIECES: Final = 15
 
 
 def warm_memory(size: int) -> None:
-    """Write to about ``size`` bytes of new memory, and free them."""
+    """Write to about ``size`` bytes of new memory, but at most ``_MAX_PIECES`` pieces, and then free it."""
     parts = [bytes(PIECE_BYTES // 16)] * 16
     # ``join`` releases the GIL for a copy of this size.
     pieces = [b"".join(parts) for _ in range(min(size // PIECE_BYTES + 1, _MAX_PIECES))]

@@ -102,7 +102,10 @@ class ConnectionCheck:
             probe.cancel()
 
     async def _dial_beside(self, old_probe: asyncio.Task[bool]) -> bool:
-        """Probe a new connection, and switch to it if only the old one stays silent; returns like :meth:`_check`."""
+        """Probe a new connection, and switch to it if it answers while the old one stays silent.
+
+        Returns whether the node has answered on either connection.
+        """
         spare = self._channel.make()
         new_probe = asyncio.create_task(_is_answered(spare))
         try:

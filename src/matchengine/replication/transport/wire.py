@@ -48,7 +48,7 @@ _ENTRY_TYPES: Final = {int(kind): kind for kind in EntryType}
 
 
 class WireError(ValueError):
-    """An invalid message; the text has the reason."""
+    """A message is invalid; the error's text says why."""
 
 
 # --- headers ------------------------------------------------------------------------------
