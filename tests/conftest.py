@@ -195,7 +195,10 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         if lines:
             terminalreporter.section(title)
             terminalreporter.write_line("\n".join(sorted(lines)))
-    if path := terminalreporter.config.getoption("--times"):
+    # A worker of xdist has a summary too, and the main process has the same reports again.
+    is_worker = hasattr(terminalreporter.config, "workerinput")
+    path = terminalreporter.config.getoption("--times")
+    if path and not is_worker:
         with path.open("a", encoding="utf-8") as file:
             file.writelines(getattr(report, "times_row", "") for report in terminalreporter.getreports(""))
 

@@ -80,4 +80,5 @@ def test_a_run_with_workers_keeps_the_times_and_names_a_slow_test(tmp_path):
     assert "::test_busy: " in line
     rows = [row.split("\t") for row in times.read_text().splitlines()]
     is_busy = {test_id.partition("::")[2]: float(cpu_s) > 1.5 for _, cpu_s, test_id in rows}
+    assert len(rows) == len(is_busy), "each test has one row"
     assert is_busy == {"test_of_an_earlier_step": False, "test_idle": False, "test_busy": True, "test_marked": True}
