@@ -35,8 +35,8 @@ def bug(name, function, changes, seed=0, caught_by="money", saying="", habits=fu
 MONEY = (
     # --- holds ---
     bug("a buy holds its quantity, not its notional", own_hold,
-        {"price = order.price or order.hold_price": "price = 1"}),
-    bug("a stop buy without a limit holds nothing", own_hold, {" or order.hold_price": ""}),
+        {"price = order.hold_price if order.pays_as_it_goes else order.price": "price = 1"}),
+    bug("a stop buy without a limit holds nothing", own_hold, {"order.hold_price if order.pays_as_it_goes else ": ""}),
     bug("the fee of a hold is rounded down", cost, {"fee_of(amount, rate, prepaid)": "-fee_of(-amount, rate)"}),
     bug("a hold overwrites what is locked", Funds.hold,
         {"balance.locked += needed - before": "balance.free += balance.locked - before; balance.locked = needed"}),
