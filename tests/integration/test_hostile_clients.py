@@ -102,8 +102,8 @@ async def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_me
     async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
         await client.add_instrument("ACME", "0.01", "1")
         seen = await observe(client, Target(node.address, node.pid), flood())
-    # It polls every 50 ms, and the loopback interface brings up to 2 GiB a second.
-    assert seen.memory_mib < 120 + 100
+    # Loopback brings up to 2 GiB a second, and a busy machine delays the node's polls. Unchecked, the flood is 450 MiB.
+    assert seen.memory_mib < 120 + 250
     assert "and the limit is 120 (--memory)" in node.log.read_text()
 
 

@@ -32,6 +32,8 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
+#: An empty WebSocket frame from a client, with a mask of zeros.
+PONG = bytes([0x8A, 0x80, 0, 0, 0, 0])
 UPGRADE = {
     "Upgrade": "websocket",
     "Connection": "Upgrade",
@@ -77,7 +79,15 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
         assert "serverTime" in json.loads(ask(web(other), "/api/v3/time")[1])
         assert ask(web(other), "/api/v3/order", body=bytes(65 * 1024))[1].startswith(b'{"code":-1101')
         limit = DEFAULT_LIMITS.max_client_connections
-        assert [ask(web(greedy), "/ws", UPGRADE)[0] for _ in range(limit + 1)] == [101] * limit + [429]
+        held = []
+        while len(held) < limit:
+            held.append(web(greedy))
+            assert ask(held[-1], "/ws", UPGRADE)[0] == 101
+            # On a busy machine this loop outlasts the time after which the gateway closes a silent connection.
+            if len(held) % 200 == 0:
+                for connection in held:
+                    connection.sock.sendall(PONG)
+        assert ask(web(greedy), "/ws", UPGRADE)[0] == 429
 
         # The gateway would refuse these if it took all clients for one.
         for connection in (web(other), web(other)):
