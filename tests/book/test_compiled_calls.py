@@ -103,7 +103,7 @@ def test_a_sweep_may_fill_several_chunks_of_reports():
 def test_help_and_hints_show_the_plain_source():
     assert inspect.signature(OrderBook().cancel).return_annotation == "Order[Value]"
     assert inspect.signature(OrderBook.best_bid.fget).return_annotation == "Value | None"
-    assert "The lowest displayed price of a seller" in pydoc.render_doc(OrderBook)
+    assert "The lowest displayed ask price" in pydoc.render_doc(OrderBook)
     with pytest.raises(AttributeError):
         OrderBook().best_bid = 1
 
