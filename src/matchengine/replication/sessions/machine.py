@@ -71,6 +71,7 @@ from matchengine.replication.sessions.keyed import (
     FirstAnswer,
     FirstAnswers,
     IdempotencyKey,
+    KeptAnswer,
     split_key,
 )
 from matchengine.replication.sessions.request_table import (
@@ -237,6 +238,11 @@ class SessionMachine:
     def first_answers(self) -> FirstAnswers:
         """The cache of all idempotency keys; callers must not change it.  A restore replaces the object."""
         return self._first_answers
+
+    @property
+    def kept_answers(self) -> Sequence[KeptAnswer]:
+        """The cached answers of all idempotency keys, oldest first."""
+        return self._first_answers.in_order
 
     @property
     def forgotten_ns(self) -> int:
