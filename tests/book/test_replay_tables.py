@@ -314,3 +314,9 @@ def test_long_rows_with_one_time_fit_their_batches():
     book = OrderBook()
     assert not book.replay(BUY, 5, 10, cl_ord_id=names, display_quantity=1).rejections
     assert book.order(cl_ord_id=names[-1]).order_id == 1300
+
+
+def test_a_keyword_stands_in_for_an_ignored_column():
+    table = {"side": ["sell", "buy"], "quantity": [1, 1], "price": [5, 5], "account": [1, 2]}
+    trades = OrderBook().replay(table, account=7, ignore=["account"]).trades
+    assert trades["buyer"].tolist() == [7]

@@ -38,13 +38,15 @@ class Table:
 
     def __init__(self, table: Any, keywords: Mapping[str, Any], ignore: Collection[str]) -> None:
         ignored = {*map(column_key, [ignore] if isinstance(ignore, str) else ignore)}
-        given = [*_columns_of(table), *keywords.items()]
-        self.length = _common_length(given)
+        # A keyword beside a table may stand in for an ignored column, so ``ignore`` must not drop that keyword too.
+        columns = [*keywords.items()] if table is None else _columns_of(table)
+        additions = [] if table is None else [*keywords.items()]
+        self.length = _common_length([*columns, *additions])
+        kept = [(label, cells) for label, cells in columns if column_key(label) not in ignored]
         self._columns: dict[str, Column] = {}
+        self._missing: dict[str, Column] = {}
         others = []
-        for label, cells in given:
-            if column_key(label) in ignored:
-                continue
+        for label, cells in [*kept, *additions]:
             name = _NAMES_BY_KEY.get(column_key(label))
             if name in self._columns:
                 raise ValueError(f"{label}: the column {name} is given twice; give it once")
@@ -63,7 +65,12 @@ class Table:
         return name in self._columns
 
     def __getitem__(self, name: str) -> Column:
-        return self._columns.get(name) or Column(name, None, self.length)
+        if name in self._columns:
+            return self._columns[name]
+        # Callers ask once for each row, and an empty column takes as long to make as the table is long.
+        if name not in self._missing:
+            self._missing[name] = Column(name, None, self.length)
+        return self._missing[name]
 
     def _leave_out(self, column: Column) -> None:
         # pandas writes its row index to a CSV file as a column without a name.
