@@ -193,3 +193,13 @@ async def test_a_web_client_above_its_share_gets_too_many_requests(venue):
         await session.close()
     assert (refused.value.status, refused.value.code) == (429, -1003)
     assert f"account {HEAVY} has used its whole share" in refused.value.detail
+
+
+@pytest.mark.parametrize("is_batched", [True, False])
+async def test_a_key_that_the_leader_renames_counts_against_its_caller(venue, monkeypatch, is_batched):
+    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    key = new_key()
+    key.name = (b"\xffown" + key.name)[:KEY_BYTES]  # as if it were another caller's request id
+    async with venue() as here:
+        await here.request(HEAVY, key)
+        assert f"account {HEAVY} at web" in here.metric("request_id_held_bytes")

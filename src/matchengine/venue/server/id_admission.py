@@ -22,7 +22,7 @@ from matchengine.replication.admission.caller import CALLER, CLIENT, caller_iden
 from matchengine.replication.contracts.levels import KEY_SHARES
 from matchengine.replication.host.clock_watch import GivenClock
 from matchengine.replication.host.id_shares import Reservation
-from matchengine.replication.ingress.request_ids import has_request_ids
+from matchengine.replication.ingress.request_ids import has_request_ids, names_for
 from matchengine.replication.server.sessions import leader_time_ns, sessions_of
 from matchengine.replication.sessions.envelopes import ANSWER
 from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, FirstAnswer, IdempotencyKey, KeptAnswer, bytes_of
@@ -60,10 +60,12 @@ class IdAdmission:
         self, request: NumberedRequest, table: RequestTable, propose: Callable[..., Awaitable[PendingOutcome]]
     ) -> PendingOutcome:
         """Call ``propose`` with the ``table`` of a batch, in which the requests above a share are late."""
-        if has_request_ids(CALLER.get(), table.keys):
-            reservation = self._of_caller(table.keys)
-        elif table.keys and self._gateways_have_shares():
-            reservation = self._of_gateway(table.keys)
+        # Keys are charged under the names that the log will have, or else a renamed key would cost its caller nothing.
+        names = names_for(CALLER.get(), table.keys)
+        if has_request_ids(CALLER.get(), names):
+            reservation = self._of_caller(names)
+        elif names and self._gateways_have_shares():
+            reservation = self._of_gateway(names)
             if refused := self._refuse_accounts(request, table.owners):
                 rows = zip(table.owners, table.deadlines, strict=True)
                 table = replace(table, deadlines=[LONG_AGO_NS if owner in refused else each for owner, each in rows])
@@ -86,7 +88,9 @@ class IdAdmission:
         """Call ``propose`` with the deadline of a batch with one ``key``; above a share, with one that has passed."""
         if not self._gateways_have_shares():
             return await propose(deadline_ns)
-        reservation = self._of_gateway([self._machine.first_answers.key_of(key, account).name])
+        (name,) = names_for(CALLER.get(), [key.name])
+        logged_key = self._machine.first_answers.key_of(key._replace(name=name), account)
+        reservation = self._of_gateway([logged_key.name])
         if not reservation.names:
             return await propose(deadline_ns)
         if account is not None and self._refuse_accounts(request, [account]):
