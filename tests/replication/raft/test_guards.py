@@ -150,3 +150,10 @@ def test_a_server_at_a_new_address_is_not_credited_with_what_the_old_one_held() 
     assert bench.status.commit_index < command.index
     bench.accept("n3")
     assert bench.status.commit_index >= command.index
+
+
+def test_a_new_leader_has_heard_only_the_followers_that_have_answered() -> None:
+    """Otherwise the metric ``failure_tolerance`` would count dead voters after every election."""
+    bench = Bench(1).lead(commit=False)
+    bench.accept("n2")
+    assert [peer.id for peer in bench.status.peers if peer.is_heard] == ["n2"]

@@ -290,8 +290,7 @@ class Leadership:
             self._heard_late(progress)
         if silence > 2 * core.ticks.heartbeat_interval:
             progress.retry_at = core.now  # the follower is reachable again, so cancel the backoff
-        progress.lost_call = False
-        progress.last_contact = core.now
+        progress.responded(core.now)
         # A rejection counts too: it shows that the follower was in our term, which is all that a read needs.
         progress.acked_round = max(progress.acked_round, request.round)
         if request.is_heartbeat:
@@ -334,8 +333,7 @@ class Leadership:
         progress = self._progress(peer, request.session)
         if progress is None:
             return
-        progress.lost_call = False
-        progress.last_contact = self._core.now
+        progress.responded(self._core.now)
         if not response.success:
             self._fell_silent(progress, request)
         elif progress.matched(request.snapshot.index, request) and progress.is_voter:

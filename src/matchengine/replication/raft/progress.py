@@ -52,6 +52,7 @@ class Progress:
         "append_gap",
         "failures",
         "grace_until",
+        "has_responded",
         "heartbeat_at",
         "heartbeats_sent_at",
         "inflight_bytes",
@@ -107,6 +108,8 @@ class Progress:
         #: form a quorum.  Replication to a spare follower may be deferred (see ``replication.py``).
         self.is_spare = False
         self.last_contact = now
+        #: Until the first response, ``last_contact`` is only the start of the session.
+        self.has_responded = False
         #: Whether a call has failed since the last response; if so, the gap between responses does not measure latency.
         self.lost_call = False
         #: Until this tick, a newly added server counts as reachable even though it has not responded.
@@ -179,6 +182,12 @@ class Progress:
         return now - self._unanswered_since if self.inflight_requests else 0
 
     # --- outcomes --------------------------------------------------------------------------
+
+    def responded(self, now: int) -> None:
+        """The follower has responded to a request of any kind."""
+        self.has_responded = True
+        self.lost_call = False
+        self.last_contact = now
 
     def matched(self, index: Index, request: AppendEntries | InstallSnapshot) -> bool:
         """The follower holds our log up to ``index``; returns whether the match index advanced."""

@@ -108,7 +108,7 @@ def _with_leadership(status: Status, core: Core, leadership: Leadership) -> Stat
             p.inflight_bytes,
             core.now - p.last_contact,
             p.unanswered_for(core.now),
-            core.now - p.last_contact <= core.pace.election_timeout,
+            p.has_responded and core.now - p.last_contact <= core.pace.election_timeout,
         )
         for p in leadership.peers.values()
     )
