@@ -1,6 +1,7 @@
 """Backup files: whole ones are read, and no others appear or are taken."""
 
 from io import BytesIO
+from unittest.mock import Mock
 
 import pytest
 
@@ -15,6 +16,7 @@ from matchengine.replication.storage.backup_file import (
     unpack_files,
     write_backup,
 )
+from matchengine.util import system
 
 HEADER = BackupHeader(
     index=7, term=2, state_hash="ab", time="2026-12-24T02:00:00+00:00", level="2.2", node="nodeB", members=("nodeA",)
@@ -92,6 +94,25 @@ def test_the_sooner_of_two_backups_to_one_path_stays(tmp_path):
         write_backup(tmp_path / "x", fill)
     assert b"".join(read_state(tmp_path / "x")) == b"sooner"
     assert len(list(tmp_path.iterdir())) == 1
+
+
+def test_a_backup_is_refused_while_another_is_being_renamed_to_its_path(tmp_path, monkeypatch):
+    def rename_slowly(source, target):
+        monkeypatch.undo()
+        with pytest.raises(RefusedError, match="exists already"):
+            written(target)
+        system.rename(source, target)
+
+    monkeypatch.setattr(system, "rename", rename_slowly)
+    written(tmp_path / "x", [b"sooner"])
+    assert [b"".join(read_state(path)) for path in tmp_path.iterdir()] == [b"sooner"]
+
+
+def test_a_rename_that_fails_leaves_nothing(tmp_path, monkeypatch):
+    monkeypatch.setattr(system, "rename", Mock(side_effect=OSError("the disk has failed")))
+    with pytest.raises(OSError, match="the disk has failed"):
+        written(tmp_path / "x")
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_directory_that_is_missing_is_named(tmp_path):

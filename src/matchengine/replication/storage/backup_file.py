@@ -120,7 +120,8 @@ def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader
 
     Raises RefusedError if ``path`` exists or cannot be created, and StorageError if what was written is not a backup.
     """
-    _require_new(path)
+    if path.exists():
+        raise _name_taken(path)
     try:
         # mkstemp makes the file private: a backup contains session ids, and anyone who knows them could trade in those
         # sessions.  mkstemp also makes the name unique, as another backup to the same path may be in progress.
@@ -137,16 +138,28 @@ def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader
             header = read_header(unfinished)
         except ValueError as error:
             raise StorageError(str(error)) from error
-        _require_new(path)
-        publish(OsFileSystem(), unfinished, path)
+        _publish_as_new(unfinished, path)
     finally:
         unfinished.unlink(missing_ok=True)
     return header
 
 
-def _require_new(path: Path) -> None:
-    if path.exists():
-        raise RefusedError(f"{path}: the file exists already; give another name")
+def _publish_as_new(unfinished: Path, path: Path) -> None:
+    # A rename replaces its target, so claim the name first: only one of two backups can create the empty file.
+    try:
+        path.touch(0o600, exist_ok=False)
+    except FileExistsError:
+        raise _name_taken(path) from None
+    try:
+        publish(OsFileSystem(), unfinished, path)
+    except BaseException:
+        if unfinished.exists():
+            path.unlink()
+        raise
+
+
+def _name_taken(path: Path) -> RefusedError:
+    return RefusedError(f"{path}: the file exists already; give another name")
 
 
 # --- reading -------------------------------------------------------------------------------
