@@ -9,7 +9,7 @@ from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
-from matchengine.exchange.types import ExecType, MovementKind, OrdType, TimeInForce, Trail
+from matchengine.exchange.types import AttributeFlag, ExecType, MovementKind, OrdType, TimeInForce, Trail
 
 
 def new_engine():
@@ -31,6 +31,21 @@ def test_it_accepts_the_exchange_from_the_beginning_and_from_any_state(seed):
         whole.compare(engine.all_balances())
     assert whole.totals == late.totals == engine.asset_totals()
     assert count > 100
+
+
+def test_it_may_begin_after_a_loss_has_raised_a_trailing_buy_above_its_hold_price():
+    engine = new_engine()
+    after_loss = terms(stop=2, trail=Trail.TICKS, least=105, flags=AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS)
+    for command in (
+        *SETUP,
+        batch(new(1, BUY, 1, 100), new(1, SELL, 1, 100, account=3)),
+        batch(after_loss, new(1, BUY, 1, 0, kind=OrdType.STOP, account=2)),
+        batch(new(2, BUY, 1, 120), new(2, SELL, 1, 120, account=3)),
+    ):
+        executed(engine, command, 1)
+    (order,) = engine.open_orders(2)
+    assert order.stop_price == 122
+    MoneyAudit(engine.instrument_assets).begin_with(engine.all_balances(), [order], engine.level)
 
 
 #: Account 1 sells 3 of account 2's 5; then account 2 has a trailing buy, and reserves a withdrawal.

@@ -106,9 +106,10 @@ class MoneyAudit:
             self.totals[asset] += free + locked
         for each in orders:
             if assets := self._assets(each.instrument):
-                # Once a buy stop trails, its stop price only falls, so take that price as a lower bound on the hold
-                # price.
-                price = each.price or each.stop_price
+                # A trailing buy holds funds at its first stop price.  The present one is no bound on that price: it
+                # falls as the stop trails, but may have risen when a loss activated the stop.
+                has_trailed = each.trail and not each.activation_price
+                price = each.price or (1 if has_trailed else each.stop_price)
                 is_priced = bool(each.price or (price and not each.trail))
                 order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True)
                 self._add(order, self._orders.get(each.partner))
