@@ -15,9 +15,10 @@ from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.replication.contracts.levels import KEY_SHARES, Levels
+from matchengine.replication.host.id_shares import IdShares, Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionLimits, SessionMachine
-from matchengine.replication.sessions.keyed import KEPT_NS
+from matchengine.replication.sessions.keyed import KEPT_NS, SharedAnswer, bytes_of
 from matchengine.replication.sessions.request_table import KEY_BYTES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_client import GatewayClient
@@ -40,18 +41,22 @@ class Venue:
         self._monkeypatch = monkeypatch
 
     def order(self, request_id):
-        self._monkeypatch.setattr(id_admission, "caller_identity", lambda: "backend")
+        self._monkeypatch.setattr(id_admission, "share_holder", lambda: "backend")
         return self._backend.new_order("ACME", BUY, "1", "5", cl_ord_id=2, account=2, request_id=request_id)
 
     def request(self, account, key=None, orders=1):
-        self._monkeypatch.setattr(id_admission, "caller_identity", lambda: "web")
+        self._monkeypatch.setattr(id_admission, "share_holder", lambda: "web")
         return self._gateway.execute([buy(account)] * orders, key=key or new_key())
 
-    async def flood(self, account):
+    def click(self, key):
+        self._monkeypatch.setattr(id_admission, "share_holder", lambda: "web")
+        return self._gateway.claim(key, 10)
+
+    async def flood(self, account, orders=1):
         """Send requests until one is refused; returns its error."""
-        for _ in range(50):
+        for _ in range(100):
             try:
-                await self.request(account)
+                await self.request(account, orders=orders)
             except AboveShareError as error:
                 return str(error)
         return None
@@ -203,3 +208,57 @@ async def test_a_key_that_the_leader_renames_counts_against_its_caller(venue, mo
     async with venue() as here:
         await here.request(HEAVY, key)
         assert f"account {HEAVY} at web" in here.metric("request_id_held_bytes")
+
+
+@pytest.mark.parametrize("has_first_failed", [False, True])
+def test_an_answer_is_charged_once_if_a_duplicate_was_in_flight(has_first_failed):
+    machine = SessionMachine(RecordedExchange(), SMALL)
+    shares = IdShares(machine)
+    names = [token_bytes(KEY_BYTES), token_bytes(KEY_BYTES)]
+    kept = SharedAnswer(names, 1, 1, b"answer", [HEAVY, LIGHT], [1, 1])
+    first, *duplicates = (Reservation("web", each, lambda _: {LIGHT: 300}) for each in (names, names[1:], names[:1]))
+    assert all(shares.try_reserve(each, 1) for each in (first, *duplicates))
+    if has_first_failed:
+        shares.release(first)
+    machine.first_answers.add(kept)
+    if not has_first_failed:
+        shares.release(first)
+    for duplicate in duplicates:
+        shares.release(duplicate)
+    assert shares.heaviest() == {"web": bytes_of(kept), f"account {LIGHT} at web": 300}
+
+    shares.update(KEPT_NS)
+    assert shares.heaviest() == {}
+    again = Reservation("web", names)
+    assert shares.try_reserve(again, KEPT_NS)
+    machine.first_answers.add(SharedAnswer(names, KEPT_NS, KEPT_NS, b"answer", [HEAVY, LIGHT], [1, 1]))
+    shares.release(again)
+    assert shares.heaviest() == {"web": bytes_of(kept)}
+
+
+async def test_ten_heavy_accounts_stop_no_light_account(venue):
+    async with venue(SessionLimits(first_answer_bytes=4000, first_answers_bytes=500_000)) as here:
+        await here.request(LIGHT)
+        for account in range(10, 20):
+            assert f"account {account} has used its whole share" in await here.flood(account, orders=10)
+        assert (await here.request(LIGHT))[0].account == LIGHT
+
+
+@pytest.mark.parametrize("is_batched", [True, False])
+async def test_an_operator_can_click_at_a_gateway_that_has_used_its_share(venue, monkeypatch, is_batched):
+    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    async with venue() as here:
+        for account in range(10, 30):
+            await here.flood(account)
+        key = new_key()
+        refused, is_new = await asyncio.gather(here.request(LIGHT), here.click(key), return_exceptions=True)
+        assert "the gateway has used its whole share" in str(refused)
+        assert is_new is True
+        if is_batched:
+            assert not await here.click(key)
+
+        for _ in range(10):
+            (last,) = await asyncio.gather(here.click(new_key()), return_exceptions=True)
+        assert isinstance(last, AboveShareError)
+        await here.order("another caller")
+        assert not here.node.machine.forgotten_ns

@@ -138,7 +138,7 @@ async def test_a_heavy_caller_exhausts_only_its_own_share_of_ids(workers, monkey
     async with workers() as (heavy, light, node):
         limit_memory(node, first_answers_bytes=40_000, first_answer_bytes=1000)
         monkeypatch.setattr(type(node.machine), "limits", node.machine._first_answers.limits)
-        monkeypatch.setattr(id_admission, "caller_identity", lambda: "heavy")
+        monkeypatch.setattr(id_admission, "share_holder", lambda: "heavy")
         monkeypatch.setattr(id_admission, "leader_time_ns", lambda _: node.machine.time)
         await light.add_asset("USD", 2)
         first = await buy(heavy, "first")
@@ -148,7 +148,7 @@ async def test_a_heavy_caller_exhausts_only_its_own_share_of_ids(workers, monkey
             await flood(lambda name: heavy.deposit(8, "USD", "1", request_id=name), deposits)
         assert await buy(heavy, "first") == first
         await buy(heavy)
-        monkeypatch.setattr(id_admission, "caller_identity", lambda: "light")
+        monkeypatch.setattr(id_admission, "share_holder", lambda: "light")
         await buy(light, "light")
         assert await sold(light) == len(orders) + 3
         await light.deposit(8, "USD", "1", request_id="light")

@@ -24,6 +24,11 @@ def caller_identity() -> str:
     return CALLER.get()
 
 
+def share_holder() -> str:
+    """Whose share of the memory for request ids the call uses: its identity, or its connection without TLS."""
+    return CALLER.get() or CLIENT.get()
+
+
 def client_name(given: str) -> str:
     """The full session name, built from the caller's identity and the name that the caller supplied."""
     return session_name(CALLER.get(), given)

@@ -7,16 +7,21 @@ A caller may hold a multiple of what is still free, like a queue in the shared b
 gets most of the memory, and the heaviest caller is always refused first.  The log does not say who used a key, so the
 keys of earlier leaders take room without counting against a caller.
 
-A gateway is one caller with many clients.  Each of its accounts has a smaller share by the same rule, and counts
-against the gateway's share too, so that a caller gains nothing by naming more accounts.
+A gateway is one caller with many clients.  Each of its accounts counts against the gateway's share too, so that a
+caller gains nothing by naming more accounts.  An account may hold a part of what its gateway can still take, so heavy
+accounts are refused before the gateway is.
+
+Each kept answer is charged once, though a duplicate of a request in flight puts its key into two reservations.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final, NamedTuple
+from heapq import nlargest
+from operator import itemgetter
+from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_ids import REMEMBERED_S
@@ -25,22 +30,16 @@ from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, KeptAnswer, b
 
 #: A lone caller gets seven eighths of the memory.
 _MAX_HELD_PER_FREE: Final = 7
-#: A lone account gets a quarter.  Its gateway then stays within its own share, however much another caller takes.
-_MIN_FREE_PER_HELD: Final = 3
+#: An account may hold this part of what its gateway can still take, so a lone account gets a quarter of the memory.
+_MAX_HELD_PER_ROOM: Final = 2 / 5
+#: A spare share is a quarter of what all others have left.
+_SPARE_HELD_PER_FREE: Final = 1 / 3
 #: How many holders the metric names.
 _HEAVIEST: Final = 10
 _MEBIBYTE: Final = 2**20
 
-
-class Holder(NamedTuple):
-    """A caller as a whole, or one of the accounts for which it sends keys."""
-
-    caller: str
-    account: int | None = None
-
-    def __str__(self) -> str:
-        caller = self.caller or "the node's own program"
-        return caller if self.account is None else f"account {self.account} at {caller}"
+#: A caller, with one of the accounts for which it sends keys, or with None for the caller as a whole.
+_Holder: TypeAlias = tuple[str, int | None]
 
 
 class Reservation(NamedTuple):
@@ -49,6 +48,20 @@ class Reservation(NamedTuple):
     caller: str
     names: list[bytes]
     by_account: Callable[[KeptAnswer], Mapping[int, int]] | None = None
+    max_held_per_free: float = _MAX_HELD_PER_FREE
+
+
+def from_spare_share(caller: str, names: list[bytes]) -> Reservation:
+    """A reservation in the small second share of a gateway, which its accounts cannot use up."""
+    return Reservation(f"no account at {caller}", names, max_held_per_free=_SPARE_HELD_PER_FREE)
+
+
+class _Charges(NamedTuple):
+    """Who holds what in the span of answers at the position ``span``, and the first name of each of these answers."""
+
+    span: int
+    held_bytes: defaultdict[_Holder, int]
+    names: list[bytes]
 
 
 class IdShares:
@@ -58,10 +71,11 @@ class IdShares:
         self.recent_bytes = 0
         self._machine = machine
         self._answers = machine.first_answers
-        #: Who holds what in each span of the answers, by the span's position; the oldest first.
-        self._charges: deque[tuple[int, Counter[Holder]]] = deque()
-        self._held_bytes: Counter[Holder] = Counter()
-        self._reserved_bytes: Counter[str] = Counter()
+        #: The oldest first.
+        self._charges: deque[_Charges] = deque()
+        self._charged_names: set[bytes] = set()
+        self._held_bytes: defaultdict[_Holder, int] = defaultdict(int)
+        self._reserved_bytes: dict[str, int] = {}
         self._released = asyncio.Event()
 
     def try_reserve(self, reservation: Reservation, now_ns: int) -> bool:
@@ -69,37 +83,43 @@ class IdShares:
         self.update(now_ns)
         caller = reservation.caller
         largest_bytes = self._largest_bytes(reservation)
-        held_bytes = self._held_bytes[Holder(caller)]
+        held_bytes = self._held_bytes.get((caller, None), 0)
         free_bytes = self._free_bytes() - largest_bytes
-        if held_bytes > _MAX_HELD_PER_FREE * free_bytes:
+        if held_bytes > reservation.max_held_per_free * free_bytes:
             who = "request_id: this caller" if reservation.by_account is None else "the gateway"
-            raise BusyError(self._refusal(Holder(caller), who))
-        held_bytes += self._reserved_bytes[caller]
-        free_bytes -= self._reserved_bytes.total()
-        if held_bytes > _MAX_HELD_PER_FREE * free_bytes:
+            raise BusyError(self._refusal(held_bytes, who))
+        reserved_bytes = self._reserved_bytes.get(caller, 0)
+        free_bytes -= sum(self._reserved_bytes.values())
+        if held_bytes + reserved_bytes > reservation.max_held_per_free * free_bytes:
             return False
-        self._reserved_bytes[caller] += largest_bytes
+        self._reserved_bytes[caller] = reserved_bytes + largest_bytes
         return True
 
     def refused_accounts(self, caller: str, accounts: Iterable[int], now_ns: int) -> dict[int, str]:
         """The accounts of a gateway that have used up their shares, each with the text of its error."""
         self.update(now_ns)
-        max_bytes = max(self._free_bytes(), 0) // _MIN_FREE_PER_HELD
-        if self._held_bytes[Holder(caller)] <= max_bytes:  # spares most batches a step for each account
+        gateway_bytes = self._held_bytes.get((caller, None), 0)
+        # Each byte that the gateway takes also lowers its share.
+        room_bytes = (_MAX_HELD_PER_FREE * self._free_bytes() - gateway_bytes) / (_MAX_HELD_PER_FREE + 1)
+        max_bytes = max(room_bytes, 0) * _MAX_HELD_PER_ROOM
+        if gateway_bytes <= max_bytes:  # spares most batches a step for each account
             return {}
-        refused = [account for account in set(accounts) if self._held_bytes[Holder(caller, account)] > max_bytes]
-        return {account: self._refusal(Holder(caller, account), f"account {account}") for account in refused}
+        return {
+            account: self._refusal(held_bytes, f"account {account}")
+            for account in set(accounts)
+            if (held_bytes := self._held_bytes.get((caller, account), 0)) > max_bytes
+        }
 
     def release(self, reservation: Reservation) -> None:
         """Replace the reservation of a command that has ended by what its keys take."""
-        self._reserved_bytes -= Counter({reservation.caller: self._largest_bytes(reservation)})
+        reserved_bytes = self._reserved_bytes.pop(reservation.caller, 0) - self._largest_bytes(reservation)
+        if reserved_bytes > 0:
+            self._reserved_bytes[reservation.caller] = reserved_bytes
         self._released.set()
         self._follow_restore()
         for kept in self._answers.kept_under(reservation.names):
-            self._charge(Holder(reservation.caller), bytes_of(kept))
-            if reservation.by_account is not None:
-                for account, size_bytes in reservation.by_account(kept).items():
-                    self._charge(Holder(reservation.caller, account), size_bytes)
+            if kept.names[0] not in self._charged_names:
+                self._charge(reservation, kept)
 
     async def wait_for_release(self) -> None:
         """Wait until a command in flight ends."""
@@ -111,29 +131,41 @@ class IdShares:
         self._follow_restore()
         first_span = self._answers.first_span_since(now_ns - REMEMBERED_S * 10**9)
         self.recent_bytes = self._answers.bytes_from(first_span)
-        while self._charges and self._charges[0][0] < first_span:
-            _, charges = self._charges.popleft()
-            for holder, size_bytes in charges.items():
+        while self._charges and self._charges[0].span < first_span:
+            charges = self._charges.popleft()
+            self._charged_names.difference_update(charges.names)
+            for holder, size_bytes in charges.held_bytes.items():
                 self._held_bytes[holder] -= size_bytes
                 if not self._held_bytes[holder]:
                     del self._held_bytes[holder]
 
     def heaviest(self) -> dict[str, float]:
         """The holders of the most bytes, as of the last :meth:`update`."""
-        return {str(holder): size_bytes for holder, size_bytes in self._held_bytes.most_common(_HEAVIEST)}
+        heaviest = nlargest(_HEAVIEST, self._held_bytes.items(), key=itemgetter(1))
+        return {_name_of(*holder): size_bytes for holder, size_bytes in heaviest}
 
     def _follow_restore(self) -> None:
         if self._answers is not self._machine.first_answers:
             self._answers = self._machine.first_answers
             self._charges.clear()
+            self._charged_names.clear()
             self._held_bytes.clear()
 
-    def _charge(self, holder: Holder, size_bytes: int) -> None:
+    def _charge(self, reservation: Reservation, kept: KeptAnswer) -> None:
         span = self._answers.newest_span
-        if not self._charges or self._charges[-1][0] != span:
-            self._charges.append((span, Counter()))
-        self._charges[-1][1][holder] += size_bytes
-        self._held_bytes[holder] += size_bytes
+        if not self._charges or self._charges[-1].span != span:
+            self._charges.append(_Charges(span, defaultdict(int), []))
+        _, held_in_span, names = self._charges[-1]
+        name = kept.names[0]
+        names.append(name)
+        self._charged_names.add(name)
+        parts: list[tuple[int | None, int]] = [(None, bytes_of(kept))]
+        if reservation.by_account is not None:
+            parts += reservation.by_account(kept).items()
+        for account, size_bytes in parts:
+            holder = (reservation.caller, account)
+            held_in_span[holder] += size_bytes
+            self._held_bytes[holder] += size_bytes
 
     def _free_bytes(self) -> int:
         return self._machine.limits.first_answers_bytes - self.recent_bytes
@@ -141,9 +173,8 @@ class IdShares:
     def _largest_bytes(self, reservation: Reservation) -> int:
         return self._machine.limits.first_answer_bytes + OVERHEAD_BYTES * len(reservation.names)
 
-    def _refusal(self, holder: Holder, who: str) -> str:
+    def _refusal(self, held_bytes: int, who: str) -> str:
         """The text names no other holder, because a web client may read it."""
-        held_bytes = self._held_bytes[holder]
         others_bytes = max(self.recent_bytes - held_bytes, 0)
         all_bytes = self._machine.limits.first_answers_bytes
         return (
@@ -151,3 +182,8 @@ class IdShares:
             f"its results of the last {REMEMBERED_S} s take {held_bytes / _MEBIBYTE:.1f} MiB, "
             f"and all others {others_bytes / _MEBIBYTE:.1f} MiB; try again later"
         )
+
+
+def _name_of(caller: str, account: int | None) -> str:
+    name = caller or "the node's own program"
+    return name if account is None else f"account {account} at {name}"

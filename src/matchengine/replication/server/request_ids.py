@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from weakref import WeakValueDictionary
 
 from matchengine.errors import BusyError
-from matchengine.replication.admission.caller import CLIENT, caller_identity
+from matchengine.replication.admission.caller import caller_identity, share_holder
 from matchengine.replication.contracts.levels import KEYED_COMMANDS
 from matchengine.replication.host.id_shares import Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, key_name, result_not_kept, used_for_another
@@ -74,7 +74,7 @@ class RequestIds:
     async def _execute_once(
         self, session: OwnSession, request_id: str, name: bytes, payload: bytes, normal_form: bytes
     ) -> SessionAnswer:
-        caller = caller_identity() or CLIENT.get()
+        caller = share_holder()
         reservation = Reservation(caller, [name])
         async with self._turns.setdefault(caller, asyncio.Lock()):
             await require_level(self._node, "request_id", library=KEYED_COMMANDS)

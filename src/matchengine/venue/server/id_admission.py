@@ -2,14 +2,18 @@
 
 Rules of this file.  An error would hold up a whole session, so a request above its share is logged as late.  It then
 uses no key and never reaches the exchange, but a repetition is still recognized.
+
+An operator must be able to block the accounts that have used up a gateway's share.  The key of a click belongs to no
+account, so such keys then use a spare share.
 """
 
 from __future__ import annotations
 
 import asyncio
 from bisect import bisect_left
-from collections import Counter, OrderedDict
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections import OrderedDict, defaultdict
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping
+from contextlib import suppress
 from functools import partial
 from itertools import accumulate
 from typing import TYPE_CHECKING, Final
@@ -18,10 +22,10 @@ from msgspec.structs import replace
 
 from matchengine.errors import BusyError
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, report_commands
-from matchengine.replication.admission.caller import CALLER, CLIENT, caller_identity
+from matchengine.replication.admission.caller import CALLER, share_holder
 from matchengine.replication.contracts.levels import KEY_SHARES
 from matchengine.replication.host.clock_watch import GivenClock
-from matchengine.replication.host.id_shares import Reservation
+from matchengine.replication.host.id_shares import Reservation, from_spare_share
 from matchengine.replication.ingress.request_ids import has_request_ids, names_for
 from matchengine.replication.server.sessions import leader_time_ns, sessions_of
 from matchengine.replication.sessions.envelopes import ANSWER
@@ -61,21 +65,26 @@ class IdAdmission:
     ) -> PendingOutcome:
         """Call ``propose`` with the ``table`` of a batch, in which the requests above a share are late."""
         # Keys are charged under the names that the log will have, or else a renamed key would cost its caller nothing.
-        names = names_for(CALLER.get(), table.keys)
-        if has_request_ids(CALLER.get(), names):
+        identity = CALLER.get()
+        names = names_for(identity, table.keys)
+        if has_request_ids(identity, names):
             reservation = self._of_caller(names)
         elif names and self._gateways_have_shares():
             reservation = self._of_gateway(names)
             if refused := self._refuse_accounts(request, table.owners):
-                rows = zip(table.owners, table.deadlines, strict=True)
-                table = replace(table, deadlines=[LONG_AGO_NS if owner in refused else each for owner, each in rows])
+                table = _late_for(refused, table)
         else:
             return await propose(table=table)
         try:
             return await self._with_room(reservation, partial(propose, table=table))
         except BusyError as error:
             self._note_refusals(request, {NO_OWNER: str(error)})
-            return await propose(table=all_late(table))
+        if reservation.by_account is not None and NO_OWNER in table.owners:
+            unowned = [name for name, owner in zip(names, table.owners, strict=True) if owner == NO_OWNER]
+            spared = _late_for(set(table.owners) - {NO_OWNER}, table)
+            with suppress(BusyError):
+                return await self._with_room(self._of_no_account(unowned), partial(propose, table=spared))
+        return await propose(table=all_late(table))
 
     async def propose_keyed(
         self,
@@ -99,20 +108,26 @@ class IdAdmission:
             return await self._with_room(reservation, partial(propose, deadline_ns))
         except BusyError as error:
             self._note_refusals(request, {NO_OWNER: str(error)})
-            return await propose(LONG_AGO_NS)
+        if account is None:
+            with suppress(BusyError):
+                return await self._with_room(self._of_no_account(reservation.names), partial(propose, deadline_ns))
+        return await propose(LONG_AGO_NS)
 
     def _gateways_have_shares(self) -> bool:
         # The clock of a test venue may stand still.  Its keys then never age, and have to displace each other.
         return self._machine.levels.library >= KEY_SHARES and not isinstance(self._node.group.clock, GivenClock)
 
     def _of_caller(self, names: Iterable[bytes]) -> Reservation:
-        return Reservation(_caller(), self._machine.first_answers.unknown_among(names))
+        return Reservation(share_holder(), self._machine.first_answers.unknown_among(names))
 
     def _of_gateway(self, names: Iterable[bytes]) -> Reservation:
-        return self._of_caller(names)._replace(by_account=_bytes_by_account)
+        return Reservation(share_holder(), self._machine.first_answers.unknown_among(names), _bytes_by_account)
+
+    def _of_no_account(self, names: Iterable[bytes]) -> Reservation:
+        return from_spare_share(share_holder(), self._machine.first_answers.unknown_among(names))
 
     def _refuse_accounts(self, request: NumberedRequest, accounts: Iterable[int]) -> Mapping[int, str]:
-        refused = self._shares.refused_accounts(_caller(), accounts, leader_time_ns(self._node))
+        refused = self._shares.refused_accounts(share_holder(), accounts, leader_time_ns(self._node))
         if refused:
             self._note_refusals(request, refused)
         return refused
@@ -137,8 +152,9 @@ class IdAdmission:
         return asyncio.shield(outcome)
 
 
-def _caller() -> str:
-    return caller_identity() or CLIENT.get()
+def _late_for(accounts: Container[int], table: RequestTable) -> RequestTable:
+    rows = zip(table.owners, table.deadlines, strict=True)
+    return replace(table, deadlines=[LONG_AGO_NS if owner in accounts else each for owner, each in rows])
 
 
 def _bytes_by_account(kept: KeptAnswer) -> Mapping[int, int]:
@@ -146,7 +162,7 @@ def _bytes_by_account(kept: KeptAnswer) -> Mapping[int, int]:
     if isinstance(kept, FirstAnswer):
         return {} if kept.owner is None else {kept.owner: bytes_of(kept)}
     commands = report_commands(memoryview(kept.answer)[ANSWER.size + ANSWER_HEADER_BYTES :])
-    found: Counter[int] = Counter()
+    found: defaultdict[int, int] = defaultdict(int)
     first_report = 0
     for account, end_command in zip(kept.owners, accumulate(kept.sizes), strict=True):
         end_report = bisect_left(commands, end_command, first_report)

@@ -59,7 +59,7 @@ def of_market(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) 
 
 def highest_in(overview: pb.AccountOverview) -> dict[str, Decimal]:
     """The highest :func:`rates` of any market, as a node has found them."""
-    return {"maker": Decimal(overview.max_maker_fee) / 1_000_000, "taker": Decimal(overview.max_taker_fee) / 1_000_000}
+    return {"maker": Decimal(overview.max_maker_fee) / _MILLION, "taker": Decimal(overview.max_taker_fee) / _MILLION}
 
 
 def highest_of(markets: Iterable[pb.InstrumentStatusResponse], account: pb.AccountResponse) -> dict[str, Decimal]:
