@@ -38,6 +38,12 @@ DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))
 PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-constraint constraints.txt
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
 PROTOC = $(BIN)/python -m grpc_tools.protoc -I proto
+# Generated code needs a grpcio and a protobuf that are at least as new as its generator. This generator is the last whose
+# code protobuf 6.30 and 6.31 load without a warning. It has no wheels for newer Pythons.
+OLD_PROTOC = $(BIN)/uv tool run --quiet --python ">=3.11,<3.13" --from grpcio-tools==1.65.5 \
+	python -m grpc_tools.protoc -I proto
+# Writes the code and its type hints into the directory $(1). The old generator's hints are less exact.
+generate = $(OLD_PROTOC) --python_out=$(1) --grpc_python_out=$(1) $(PROTOS) && $(PROTOC) --pyi_out=$(1) $(PROTOS)
 GENERATED := build/proto
 # The node on HashiCorp Raft and its tools: one Go module, built into one directory.
 ENGINE_MODULE := engines/hashicorp
@@ -152,7 +158,7 @@ check: $(COMPILED) check-proto check-reference ## Check format, lint, types, imp
 
 check-proto: $(STAMP)
 	@rm -rf $(GENERATED) && mkdir -p $(GENERATED)
-	@$(PROTOC) --python_out=$(GENERATED) --pyi_out=$(GENERATED) --grpc_python_out=$(GENERATED) $(PROTOS)
+	@$(call generate,$(GENERATED))
 	@for package in $(GENERATED)/matchengine/*; do \
 		diff -r -x __init__.py -x __pycache__ "$$package" "src/matchengine/$${package##*/}" \
 		|| { echo "make: generated code differs from proto/; run make proto" >&2; exit 1; }; \
@@ -168,7 +174,7 @@ format: $(STAMP)
 	$(BIN)/ruff format
 
 proto: $(STAMP)
-	$(PROTOC) --python_out=src --pyi_out=src --grpc_python_out=src $(PROTOS)
+	$(call generate,src)
 
 reference: $(COMPILED)
 	$(BIN)/python -m docs.reference_pages docs/generated

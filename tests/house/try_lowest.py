@@ -39,9 +39,18 @@ TESTS = (
     "tests/replication/auth/test_cert_command.py",
     "tests/gateways/web/test_connection_limits.py",
     "tests/gateways/web/test_server.py",
-    "tests/replication/server/test_health_and_reflection.py",
+    "tests/replication/server",
     "tests/gateways/web/test_web_command.py",
     "tests/gateways/web/test_web_gateway.py",
+    # An old gRPC ignores the options that it does not know, so these check its timeouts, limits and reconnections.
+    "tests/integration/test_slow_links.py",
+    "tests/replication/admission",
+    "tests/replication/auth/test_handshakes.py",
+    "tests/replication/client/test_dead_connections.py",
+    "tests/replication/client/test_failover.py",
+    "tests/replication/client/test_size_limits.py",
+    "tests/replication/client/test_slow_handshakes.py",
+    "tests/replication/transport",
 )
 
 

@@ -5,8 +5,10 @@ import warnings
 
 from matchengine.v1 import cluster_pb2 as matchengine_dot_v1_dot_cluster__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.65.5'
 GRPC_VERSION = grpc.__version__
+EXPECTED_ERROR_RELEASE = '1.66.0'
+SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -16,16 +18,19 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    raise RuntimeError(
+    warnings.warn(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in matchengine/v1/cluster_pb2_grpc.py depends on'
+        + f' but the generated code in matchengine/v1/cluster_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
+        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
+        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
+        RuntimeWarning
     )
 
 
-class PeerStub:
+class PeerStub(object):
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -52,7 +57,7 @@ class PeerStub:
                 _registered_method=True)
 
 
-class PeerServicer:
+class PeerServicer(object):
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -103,7 +108,7 @@ def add_PeerServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Peer:
+class Peer(object):
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -189,7 +194,7 @@ class Peer:
             _registered_method=True)
 
 
-class QuiescenceStub:
+class QuiescenceStub(object):
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -206,7 +211,7 @@ class QuiescenceStub:
                 _registered_method=True)
 
 
-class QuiescenceServicer:
+class QuiescenceServicer(object):
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -233,7 +238,7 @@ def add_QuiescenceServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Quiescence:
+class Quiescence(object):
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -265,7 +270,7 @@ class Quiescence:
             _registered_method=True)
 
 
-class ClusterStub:
+class ClusterStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -296,7 +301,7 @@ class ClusterStub:
                 _registered_method=True)
 
 
-class ClusterServicer:
+class ClusterServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def Status(self, request, context):
@@ -359,7 +364,7 @@ def add_ClusterServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Cluster:
+class Cluster(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

@@ -5,8 +5,10 @@ import warnings
 
 from matchengine.v1 import exchange_pb2 as matchengine_dot_v1_dot_exchange__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.65.5'
 GRPC_VERSION = grpc.__version__
+EXPECTED_ERROR_RELEASE = '1.66.0'
+SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -16,16 +18,19 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    raise RuntimeError(
+    warnings.warn(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in matchengine/v1/exchange_pb2_grpc.py depends on'
+        + f' but the generated code in matchengine/v1/exchange_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
+        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
+        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
+        RuntimeWarning
     )
 
 
-class OrderEntryStub:
+class OrderEntryStub(object):
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -133,7 +138,7 @@ class OrderEntryStub:
                 _registered_method=True)
 
 
-class OrderEntryServicer:
+class OrderEntryServicer(object):
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -381,7 +386,7 @@ def add_OrderEntryServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class OrderEntry:
+class OrderEntry(object):
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -900,7 +905,7 @@ class OrderEntry:
             _registered_method=True)
 
 
-class MarketDataStub:
+class MarketDataStub(object):
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -982,7 +987,7 @@ class MarketDataStub:
                 _registered_method=True)
 
 
-class MarketDataServicer:
+class MarketDataServicer(object):
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -1161,7 +1166,7 @@ def add_MarketDataServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class MarketData:
+class MarketData(object):
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -1544,7 +1549,7 @@ class MarketData:
             _registered_method=True)
 
 
-class FeedsStub:
+class FeedsStub(object):
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
@@ -1599,7 +1604,7 @@ class FeedsStub:
                 _registered_method=True)
 
 
-class FeedsServicer:
+class FeedsServicer(object):
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
@@ -1716,7 +1721,7 @@ def add_FeedsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Feeds:
+class Feeds(object):
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without

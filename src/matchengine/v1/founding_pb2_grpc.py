@@ -5,8 +5,10 @@ import warnings
 
 from matchengine.v1 import founding_pb2 as matchengine_dot_v1_dot_founding__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.65.5'
 GRPC_VERSION = grpc.__version__
+EXPECTED_ERROR_RELEASE = '1.66.0'
+SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -16,16 +18,19 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    raise RuntimeError(
+    warnings.warn(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in matchengine/v1/founding_pb2_grpc.py depends on'
+        + f' but the generated code in matchengine/v1/founding_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
+        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
+        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
+        RuntimeWarning
     )
 
 
-class FoundingStub:
+class FoundingStub(object):
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """
@@ -48,7 +53,7 @@ class FoundingStub:
                 _registered_method=True)
 
 
-class FoundingServicer:
+class FoundingServicer(object):
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """
@@ -88,7 +93,7 @@ def add_FoundingServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Founding:
+class Founding(object):
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """

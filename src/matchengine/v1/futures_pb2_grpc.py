@@ -6,8 +6,10 @@ import warnings
 from matchengine.v1 import exchange_pb2 as matchengine_dot_v1_dot_exchange__pb2
 from matchengine.v1 import futures_pb2 as matchengine_dot_v1_dot_futures__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.65.5'
 GRPC_VERSION = grpc.__version__
+EXPECTED_ERROR_RELEASE = '1.66.0'
+SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -17,16 +19,19 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    raise RuntimeError(
+    warnings.warn(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in matchengine/v1/futures_pb2_grpc.py depends on'
+        + f' but the generated code in matchengine/v1/futures_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
+        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
+        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
+        RuntimeWarning
     )
 
 
-class FuturesStub:
+class FuturesStub(object):
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
@@ -74,7 +79,7 @@ class FuturesStub:
                 _registered_method=True)
 
 
-class FuturesServicer:
+class FuturesServicer(object):
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
@@ -174,7 +179,7 @@ def add_FuturesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Futures:
+class Futures(object):
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """

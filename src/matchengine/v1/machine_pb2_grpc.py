@@ -5,8 +5,10 @@ import warnings
 
 from matchengine.v1 import machine_pb2 as matchengine_dot_v1_dot_machine__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.65.5'
 GRPC_VERSION = grpc.__version__
+EXPECTED_ERROR_RELEASE = '1.66.0'
+SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -16,16 +18,19 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    raise RuntimeError(
+    warnings.warn(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in matchengine/v1/machine_pb2_grpc.py depends on'
+        + f' but the generated code in matchengine/v1/machine_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
+        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
+        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
+        RuntimeWarning
     )
 
 
-class SessionsStub:
+class SessionsStub(object):
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -57,7 +62,7 @@ class SessionsStub:
                 _registered_method=True)
 
 
-class SessionsServicer:
+class SessionsServicer(object):
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -119,7 +124,7 @@ def add_SessionsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Sessions:
+class Sessions(object):
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -232,7 +237,7 @@ class Sessions:
             _registered_method=True)
 
 
-class MachineStub:
+class MachineStub(object):
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:
@@ -297,7 +302,7 @@ class MachineStub:
                 _registered_method=True)
 
 
-class MachineServicer:
+class MachineServicer(object):
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:
@@ -411,7 +416,7 @@ def add_MachineServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Machine:
+class Machine(object):
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:

@@ -264,7 +264,7 @@ def failing() -> Callable[..., Any]:
         with pytest.raises(grpc.aio.AioRpcError) as caught:
             await call
         assert caught.value.code() is code, caught.value
-        return caught.value.details() or "", dict(caught.value.trailing_metadata())
+        return caught.value.details() or "", dict(iter(caught.value.trailing_metadata()))
 
     return expect
 
