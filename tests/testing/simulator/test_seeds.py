@@ -54,7 +54,7 @@ def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("version", ["3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("version", ["3.12", "3.13", "3.14", "3.15"])
 def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
     if not (PYTHONS / ".installed").exists():
         pytest.skip("the other Pythons are not installed: tests/install.sh pythons installs them")
