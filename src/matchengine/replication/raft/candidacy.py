@@ -38,8 +38,8 @@ class Candidacy:
         core = self._core
         if core.role is Role.CANDIDATE:
             core.tell(f"the election of term {core.term} was not won within {core.ms(core.timeout)} ms")
-            # Failed elections widen the timeouts, but failed pre-votes do not.  They are no sign of slow disks: a
-            # pre-vote needs no write, and fails whenever the other servers still hear a leader.
+            # Repeated failed elections widen the timeouts.  A failed pre-vote is no sign of slow disks, so it does not
+            # count: it needs no write, and may fail just because the other servers still hear a leader.
             core.pace.election_failed()
         elif core.role is Role.FOLLOWER and (core.leader_id or self.is_electable):
             core.tell(self._alarm())  # logged only once: the code below changes the role or clears the leader

@@ -17,7 +17,7 @@ from matchengine.util.chunk_reader import ChunkReader
 #: Limits for decoding: the total size, and the number of members.
 MAX_ENCODED_BYTES = 1024 * 1024
 MAX_SERVERS = 1024
-#: The longest string that the decoder accepts: the maximum length of msgpack's ``raw 16`` type.
+#: The longest id or address that the decoder accepts: the maximum length of msgpack's ``raw 16`` type.
 MAX_TEXT_BYTES = 0xFFFF
 #: Nesting limit for skipped values, so that malformed input cannot overflow the stack.
 _MAX_DEPTH = 8

@@ -56,7 +56,7 @@ class Core:
         self.timer_from = 0
         #: Counts requests that violate the protocol, for example those from a second leader in the same term.
         self.contradictions = 0
-        #: False after the state machine has failed to take a snapshot, until it succeeds again.
+        #: False after the driver has reported ``SnapshotFailed``, until it reports ``SnapshotTaken``.
         self.can_snapshot = True
         self._rng = rng
         self._sessions = 0
@@ -83,7 +83,7 @@ class Core:
         if term > self.term:
             # A new term clears the vote: a server has one vote per term (section 5.2).
             self._adopt(term, "")
-        # A follower's election timer keeps running: only hearing a leader or granting a vote resets it (figure 2).
+        # A follower's election timer keeps running: a new term alone does not reset it (figure 2).
         if self.role is not Role.FOLLOWER:
             self.role = Role.FOLLOWER
             self.restart_timer()  # a leader has no timer, and a candidate's timeout comes from another range
@@ -134,7 +134,7 @@ class Core:
     # --- timer -----------------------------------------------------------------------------
 
     def restart_timer(self) -> None:
-        """Reset the election timer, with a random timeout in [t, 2 * t) ticks to avoid split votes (section 9.3)."""
+        """Reset the election timer, with a new random timeout to avoid split votes (section 5.2)."""
         self.timer_from = self.now
         self._draw_timeout()
 
@@ -212,7 +212,7 @@ class Core:
             number = self.writes.number_of_vote()
         elif not isinstance(response, TimeoutNowResponse) and response.term == self.term:
             # Once this server has announced a term, a crash must not take it back to an earlier one.  A pre-vote
-            # response that echoes the proposed term need not wait, because this server has not entered that term.
+            # response that echoes a later term need not wait, because this server has not entered that term.
             number = max(number, self.writes.number_of_term())
         self.outbox.respond(token, response, number, upto)
 

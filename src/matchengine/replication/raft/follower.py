@@ -48,8 +48,8 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
     #: The request proves that our log matches the leader's up to this index; later entries may be an older leader's.
     proven = request.prev_log_index + len(request.entries)
     if conflict and conflict <= log.commit:
-        # Leader completeness (section 5.4) rules this out.  It can only happen if a server lost its disk, or if a
-        # quorum was not a real majority.
+        # Leader completeness (section 5.4) rules this out.  It can still happen, for example if a server lost its disk
+        # or a quorum was not a real majority.
         core.contradict(token, f"entry {conflict} is committed here with another term")
         return
     if core.is_flooded and proven > log.last_index:
@@ -103,7 +103,7 @@ def _check(request: AppendEntries) -> None:
 
 
 def _first_conflict(core: Core, request: AppendEntries) -> Index:
-    """The first index at which our log's term differs from the leader's; 0 if there is no conflict."""
+    """The first index from ``prev_log_index`` on at which our log's term conflicts with the request; 0 if none."""
     log, prev = core.log, request.prev_log_index
     if prev >= log.last_index:
         return 0

@@ -7,6 +7,8 @@
     4. the state machine is restored                              Ready.restore, then settle
     5. the call is answered                                       settle
 
+Steps 3 and 4 are skipped if the log already contains the snapshot's last entry.
+
 Rules of this file.  Only one snapshot is installed at a time.  A snapshot never rolls the state machine back, and no
 log that conflicts with an installed snapshot is kept.
 """
@@ -101,13 +103,13 @@ class Installer:
     def _install(self, token: int, request: InstallSnapshot) -> None:
         """Keep the log if it contains the snapshot's last entry; otherwise replace it with the snapshot."""
         core, snapshot = self._core, request.snapshot
-        # By the Log Matching Property, our log equals the leader's up to the snapshot's last entry.  Later entries must
-        # be kept, because they may have been counted towards a quorum.
+        # If our log has the snapshot's last entry, it equals the leader's up to there (Log Matching Property).  Later
+        # entries must then be kept, because they may have been counted towards a quorum.
         if core.log.matches(snapshot.index, snapshot.term):
             advance_commit(core, snapshot.index)
             core.respond(token, InstallSnapshotResponse(core.term, True), snapshot.index)
             return
-        # Nothing proves that any part of this log belongs to the leader's history.
+        # Our log ends before the snapshot's last entry or conflicts with it, so none of its entries is needed.
         core.reset_log(snapshot)
         # The log's reset is part of the current write, which has not been handed to the disk yet.
         self._running = _Running(token, request, core.writes.current)
