@@ -146,7 +146,7 @@ class Pace:
             self._adapt(f"{what} {ticks * self._timing.tick_ms} ms")
 
     def _adapt(self, why: str) -> None:
-        """Set the timeouts to the smallest step that covers the measured delays and the failed elections."""
+        """Set the timeouts to the smallest step that covers the delays and failed elections, or else to the widest."""
         base = self._ticks.election_timeout
         needed = _MARGIN * max(self.slowest, self._last)
         if self._failed_elections > 1:  # a single failure may just be a split vote

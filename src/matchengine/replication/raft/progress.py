@@ -32,14 +32,14 @@ from matchengine.replication.raft.types import Index, Server, Suffrage
 class Mode(IntEnum):
     """How the follower is being replicated to."""
 
-    #: The leader does not know where the logs match, or a response was lost.  It sends one append at a time, and only
-    #: that append's rejection moves ``next`` back: stale rejections would move it back again and again.
+    #: The leader searches for where the logs match, or waits for a snapshot to send.  It sends one append at a time,
+    #: and only that append's rejection moves ``next`` back: stale rejections would move it back again and again.
     PROBE = 0
-    #: The logs match up to ``match``.  ``next`` advances optimistically as entries are sent; the first rejection or
-    #: lost response returns the follower to PROBE, unless the rejection is stale.
+    #: The logs match up to ``match``.  ``next`` advances optimistically as entries are sent; the first rejected or
+    #: unanswered append returns the follower to PROBE, unless the rejection is stale.
     REPLICATE = 1
-    #: The entries that the follower needs are compacted away.  Appends would be refused until the snapshot is
-    #: installed.
+    #: A snapshot is in flight, because the entries that the follower needs are compacted away or the search found no
+    #: match.
     SNAPSHOT = 2
 
 
@@ -78,8 +78,8 @@ class Progress:
 
     def __init__(self, server: Server, session: int, next_index: Index, now: int) -> None:
         self.server = server
-        #: Tags every append and snapshot, so that responses from before the server was removed and added again can be
-        #: ignored.
+        #: Tags every append and snapshot, so that responses from before the server was added again or changed its
+        #: address can be ignored.
         self.session = session
         #: The follower holds our log durably up to here.  ``next`` is greater, unless a search goes back because the
         #: follower has lost entries.
@@ -95,17 +95,17 @@ class Progress:
         self.inflight_requests = 0
         self.inflight_bytes = 0
         self._unanswered_since = now
-        #: The longest wait for an answer to an append, since the leader's own disk last finished a write.
+        #: The longest wait for the next answer to an append.  A voter's is reset when the leader finishes a disk write.
         self.longest_wait = 0
-        #: The last tick at which an append had been unanswered for over an election timeout, or None.
+        #: For a voter, the last tick at which ``unanswered_for`` exceeded the election timeout, or None.
         self.late_at: int | None = None
         #: The highest commit index sent in this session; 0 when the follower may not have received it.
         self.sent_commit: Index = 0
         #: The tick at which the last append was sent, and the gap between the last two appends.
         self.last_append = now
         self.append_gap = 0
-        #: Whether commits do not depend on this follower: it is a non-voter, or the leader and the voters ahead of it
-        #: form a quorum.  Replication to a spare follower may be deferred (see ``replication.py``).
+        #: Whether replication to this follower may be deferred (see ``replication.py``).  Set only if commits do not
+        #: depend on the follower: it is a non-voter, or the leader and the voters ahead of it form a quorum.
         self.is_spare = False
         self.last_contact = now
         #: Until the first response, ``last_contact`` is only the start of the session.
@@ -121,11 +121,12 @@ class Progress:
         self.heartbeat_at = now
         #: How long the last answered heartbeat took.
         self.round_trip = 0
-        #: Failed attempts since the last success; the wait before ``retry_at`` doubles with each.
+        #: The number of backoffs since the last success; each doubles the wait before ``retry_at``, up to a limit.
         self.failures = 0
         self.retry_at = now
-        #: An upper bound on the follower's applied index: our last index when the session began, raised by
-        #: acknowledgements and lowered by rejections that show a shorter log.
+        #: An estimate of how far the follower may have applied: our last index when the session began, raised by
+        #: acknowledgements and lowered by rejections that show a shorter log.  Lost acknowledgements can leave it too
+        #: low.
         self.may_have_applied = next_index - 1
 
     @property

@@ -68,7 +68,7 @@ _LEADER: Final = Role.LEADER
 def bootstrap(configuration: Configuration) -> Restored:
     """The state in which every server of a new cluster starts: the configuration as entry 1 of term 1.
 
-    Raises ValueError for a configuration without a voter, or with empty or duplicate ids or addresses.
+    Raises ValueError if the configuration has invalid members or is too large (see :func:`check_configuration`).
     """
     check_configuration(configuration)
     entry = Entry(1, 1, EntryType.CONFIGURATION, encode_configuration(configuration))
@@ -259,7 +259,7 @@ class Raft:
                 self._timeout_now(event)
 
     def _timeout_now(self, event: Received) -> None:
-        """Start an election at once if the leader asks for it (thesis section 3.10)."""
+        """Start an election at once if the leader asks for it and this server can stand (thesis section 3.10)."""
         core = self._core
         # Only the leader may ask, or any server could force an election.  A call from another server is not counted as
         # a protocol violation, because that server may be a leader that was deposed in the meantime.
