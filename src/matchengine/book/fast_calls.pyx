@@ -1,5 +1,5 @@
 # cython: auto_pickle=False, binding=False, always_allow_keywords=False
-"""The compiled fast path of an order book's frequent calls.  Each fills in one command for the kernel to execute.
+"""The compiled fast path of an order book's frequent calls, which uses the kernel directly.
 
 Rules of this file.  No argument is rejected here.  Unless all its arguments are clearly valid, a call falls back,
 before it has changed anything, to the same method of ``PlainCalls``, which has the validation and the errors.
@@ -40,7 +40,7 @@ cdef object NAMED_SELL = records.SELL
 cdef dict SIDES = arguments.SIDES
 cdef dict SELF_TRADES = arguments.SELF_TRADES
 cdef dict TIMES_IN_FORCE = arguments.TIMES_IN_FORCE
-# Books with the same tick size or lot size share one cache of Decimals.
+# Cached, so that books with the same tick size or lot size can share their Decimals.
 cdef object shared_values = lru_cache(maxsize=32)(Values)
 
 # The records of one call.  The attribute record is sent only if its type is set.
@@ -333,7 +333,7 @@ cdef bytes _answer_of(Reports reports, int64_t time):
 
 
 # --- arguments -------------------------------------------------------------------------------
-# A function that fills a record returns whether its arguments are plainly right.
+# A function that fills a record returns whether its arguments are clearly valid.
 
 # The order that a call refers to: by ``cl_ord_id`` if it is set, or else by ``order_id``.  Only an Order gives
 # ``side``.

@@ -32,7 +32,7 @@ cdef object DECIMAL = Decimal
 cdef object multiply = scales.EXACT.multiply
 cdef double FLOAT_SLACK = scales.FLOAT_SLACK
 cdef double MAX_FLOAT_SLACK = scales.MAX_FLOAT_SLACK
-# The kind of each NumPy scalar type, by the type's id.  Empty until the program has imported NumPy.
+# The kinds of the NumPy types that are converted here, by the type's id.  Empty until the program has imported NumPy.
 cdef dict NUMPY_KINDS = {}
 
 
@@ -84,7 +84,7 @@ cdef class Counts:
         try:
             characters = PyUnicode_AsUTF8AndSize(text, &size)
             count = self._of_digits(characters, size)
-            # Fall back to the plain parser for an exponent, a sign, spaces, or many zeros.
+            # The plain parser decides all other cases, such as an exponent, a sign, spaces or a long text.
             return self.scale.count("", text) if count == UNCLEAR else count
         except ValueError:
             return UNCLEAR

@@ -1,8 +1,8 @@
 # cython: auto_pickle=False
 """``plain_rows.py``, compiled.  The classes are for an engine whose orders are in the kernel.
 
-Rules of this file.  Ctrl-C cannot take effect within a row.  When a call ends, the engine has the time of the last row
-that was executed.
+Rules of this file.  Ctrl-C cannot take effect within a row.  When ``RowRunner.run`` ends, even with an exception, the
+engine has the time of the last row that was executed.
 """
 
 cimport cython

@@ -5,8 +5,8 @@ and takes and returns ordinary prices and quantities instead of ticks and lots.
 
 Rules of this file.  The class and its methods are plain Python, even where the work is compiled, so that subclasses,
 mocks and ``help`` see nothing unusual; only ``best_bid`` and ``best_ask`` may have compiled getters.  All state is in
-one ``PlainCalls``, whose lock each call holds while it uses the engine.  Pickles refer to this module by name and
-contain an engine snapshot, so both must stay loadable.
+one ``PlainCalls``, whose lock guards the engine.  Pickles refer to this module by name and contain an engine snapshot,
+so both must stay loadable.
 """
 
 from __future__ import annotations
@@ -132,11 +132,12 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         **terms: Unpack[BookTerms],
     ) -> Order[Value]:
-        """Place a limit order, or a stop-limit order if ``stop_price`` is given, and return its state and its trades.
+        """Place a limit order, or with ``stop_price`` or ``trail`` a stop-limit order, and return its state and trades.
 
         ``side`` is ``BUY`` or ``SELL``.  Only an order with a ``peg`` may omit its ``price``.  ``cl_ord_id`` is an id
-        of your own, which must be unique among the account's open orders: a positive integer, or up to 36 characters.
-        An order with ``time_in_force=IOC`` may have an ``amount`` instead of a ``quantity``.
+        of your own, which must be unique among the account's open orders: a positive integer, or up to 36 printable
+        ASCII characters without spaces.  An order with ``time_in_force=IOC`` may have an ``amount`` instead of a
+        ``quantity``.
         """
         return self.__calls.limit(side, quantity, price, account, cl_ord_id, terms)
 
@@ -149,7 +150,7 @@ class OrderBook(_Generic[Value]):
         cl_ord_id: SupportsIndex | str | None = None,
         **terms: Unpack[BookTerms],
     ) -> Order[Value]:
-        """Place a market order, or a stop order if ``stop_price`` is given, and return its state and its trades.
+        """Place a market order, or with ``stop_price`` or ``trail`` a stop order, and return its state and trades.
 
         Give ``quantity`` or ``amount``.  The unfilled remainder is cancelled.  To take part in an auction, the order
         needs a ``time_in_force`` that lets it wait, such as ``GTC``.
@@ -475,7 +476,8 @@ class OrderBook(_Generic[Value]):
         """Return an independent book with the same orders, rules, time, id counters and pending reports.
 
         ``reports`` turns the copy's reports on or off.  Attributes that you or a subclass have added are deep-copied.
-        Callbacks, sentinels and objects that cannot be copied, such as files and locks, are shared with the original.
+        An attribute, or an item of a list or dict, is shared with the original instead if it is a function, a method
+        of another object or a bare ``object()``, or if it cannot be copied, like a file or a lock.
         """
         twin = type(self).__new__(type(self))
         _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))

@@ -284,7 +284,7 @@ class PlainCalls(Generic[Value]):
 
 
 def _oco_leg(partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
-    """The client id of the other OCO leg.  For an ``Order``, returns FIRST_TEXT until the caller has looked it up."""
+    """The client id of the other OCO leg, or 0.  For an ``Order``, FIRST_TEXT stands in for the id to look up."""
     if not isinstance(partner, Order):
         return 0 if partner is None else parse_client_id("partner", partner)
     if partner.account != account:
