@@ -112,5 +112,5 @@ class Ready(msgspec.Struct, frozen=True):
     soft_state: SoftState | None = None
     #: A follower waits for a newer snapshot: take one if anything was applied since the last one.
     wants_snapshot: bool = False
-    #: Lines for the operator's log: why timeouts change, and why an election is held.
+    #: Lines for the operator's log, about elections and changes of the timeouts.
     notices: tuple[str, ...] = ()

@@ -35,8 +35,8 @@ class RemovedServers:
 
     def begin(self, progress: Progress, removal: Index, until: int) -> None:
         """Keep replicating to the server that the entry ``removal`` removes, but only if it is in REPLICATE mode."""
-        # A server in another mode may never learn of its removal.  It then keeps requesting votes, but the members
-        # refuse them (``voting.py``).
+        # A server in another mode may never learn of its removal.  It may then keep requesting votes, but members
+        # that hear from a leader refuse them (``voting.py``).
         if progress.mode is Mode.REPLICATE:
             self.servers[progress.server.id] = _Removed(progress, removal, until)
 

@@ -18,7 +18,7 @@ from matchengine.replication.raft.types import SnapshotMeta
 #: allowed, so that one lost call does not look like a failed leader.  The limit keeps calls to a dead server from
 #: piling up.
 MAX_HEARTBEATS = 8
-# These are read for every follower after every event; in Python 3.11 an enum member is slower to look up than a global.
+# These are read on hot paths, and in Python 3.11 an enum member is slower to look up than a global.
 _REPLICATE: Final = Mode.REPLICATE
 _SINGLE: Final = SearchPhase.SINGLE
 _EXHAUSTED: Final = SearchPhase.EXHAUSTED
@@ -80,15 +80,15 @@ def replicate(core: Core, progress: Progress, read_round: int) -> None:
         prev = progress.next - 1
         prev_term = None if progress.search.phase is _EXHAUSTED else core.log.term(prev)
         if prev_term is None:
-            # The consistency check needs the term before the first entry.  If that entry is compacted away, or the logs
-            # match nowhere, the follower needs a snapshot (section 7).
+            # The consistency check needs the term at ``prev``.  If compaction has dropped that term, or the logs match
+            # nowhere, the follower needs a snapshot (section 7).
             _send_snapshot_or_wait(core, progress)
             return
         _send_entries(core, progress, prev, prev_term, read_round)
 
 
 def asks_anew(core: Core, progress: Progress, rejected: AppendEntries, *, was_probe: bool) -> bool:
-    """Whether the next request differs from the rejected one, so that it may be sent without backoff."""
+    """Whether the next request after a rejection may make progress, so that it needs no backoff."""
     log = core.log
     if log.snapshot is not None and (
         progress.search.phase is _EXHAUSTED or log.term(progress.next - 1) is None  # a snapshot comes next
@@ -115,7 +115,7 @@ def _send_entries(core: Core, progress: Progress, prev: int, prev_term: int, rea
 
 
 def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
-    """Send the newest snapshot or, if it is too old for this follower, request a newer one and back off."""
+    """Send the newest snapshot, or back off to wait for one that is recent enough for this follower."""
     snapshot = core.log.snapshot
     # HashiCorp Raft restores a snapshot even if it is older than what it has applied, which rolls its state back.
     if snapshot is not None and (
@@ -123,7 +123,7 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
     ):
         _send_snapshot(core, progress, snapshot)
     else:
-        # Do not ask again after a snapshot has failed, because each attempt pauses the state machine.
+        # Do not ask while the state machine cannot store its state, because each attempt pauses it.
         core.outbox.wants_snapshot = core.can_snapshot
         progress.fell_behind()  # leaves REPLICATE, which ignores the backoff
         progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
@@ -150,9 +150,9 @@ def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> No
 
 
 def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
-    """Send a heartbeat: it resets the follower's election timer, and its response confirms ``read_round``."""
-    # Each read round that the follower has not acknowledged allows one more heartbeat in flight.  Otherwise, on a slow
-    # link, the heartbeats for read rounds alone would reach ``MAX_HEARTBEATS``.
+    """Send a heartbeat, unless too many are in flight.  Its response acknowledges ``read_round``."""
+    # Each read round that the follower has not acknowledged allows one more heartbeat in flight, up to ``MAX_ROUNDS``.
+    # Otherwise, on a slow link, the heartbeats for read rounds alone would reach ``MAX_HEARTBEATS``.
     unanswered_rounds = min(max(read_round - progress.acked_round, 0), MAX_ROUNDS)
     if len(progress.heartbeats_sent_at) < MAX_HEARTBEATS + unanswered_rounds:
         progress.heartbeats_sent_at.append(core.now)

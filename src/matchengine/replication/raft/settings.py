@@ -71,8 +71,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: The in-flight window: limits for the unanswered appends to one follower.
     max_inflight_requests: int = 32
     max_inflight_bytes: int = 8 * 1024 * 1024
-    #: While this many appends are unanswered, an append that is not full waits for the next tick, so that more entries
-    #: can join it.  It does not wait if none of the unanswered appends carries entries.
+    #: While this many appends are unanswered, an append that is not full waits until the tick after the last append,
+    #: so that more entries can join it.  It does not wait if none of the unanswered appends carries entries.
     max_partial_requests: int = 1
     #: While small appends follow each other closely, work that no commit depends on is deferred for up to this many
     #: ticks and batched (see ``replication.py``).  At most ``max_lag_bytes`` of entries are deferred.
@@ -84,7 +84,7 @@ class RaftConfig(msgspec.Struct, frozen=True):
     max_uncommitted_bytes: int = 64 * 1024 * 1024
     max_entry_bytes: int = MAX_ENTRY_BYTES
     max_waiting_changes: int = 16
-    #: Limits for committed but unapplied entries, beyond which a follower refuses new entries (backpressure).
+    #: Limits for committed but unapplied entries, at which a follower refuses new entries (backpressure).
     max_unapplied_entries: int = 64 * 1024
     max_unapplied_bytes: int = 64 * 1024 * 1024
     #: How much of the log is kept after a snapshot, for followers that lag a little.

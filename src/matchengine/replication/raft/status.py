@@ -24,7 +24,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
     last_contact: int
     #: For how many ticks appends have been in flight without an answer.
     unanswered_for: int
-    #: Whether the follower has responded within the current election timeout.
+    #: Whether ``last_contact`` is at most the current election timeout.
     is_heard: bool
 
 
@@ -56,7 +56,7 @@ class Status(ServerStatus, frozen=True, kw_only=True):
     durable_index: Index
     committed_configuration: Configuration
     committed_configuration_index: Index
-    #: How many ticks ago this server last heard a leader or granted a vote; 0 for the leader itself.
+    #: How many ticks ago this server last heard a leader or granted a vote, or else started; 0 for the leader itself.
     last_contact: int
     #: For how many ticks a write has been pending without any write completing.
     disk_stalled_for: int

@@ -35,14 +35,14 @@ def answer_vote(core: Core, received: Received, request: RequestVote) -> None:
 
 
 def answer_pre_vote(core: Core, received: Received, request: RequestPreVote) -> None:
-    """Answer whether a vote would be granted; our term, vote and election timer stay unchanged."""
+    """Grant or refuse a pre-vote; our term, vote and election timer stay unchanged."""
     candidate = received.sender
     granted = (
         _may_disturb(core, candidate, request, override=False)
         and request.term >= core.term
         and _deserves_vote(core, candidate, request)
     )
-    # Echo the proposed term, as HashiCorp Raft does, although this server has not entered it.
+    # As in HashiCorp Raft, a proposed term above ours is echoed, although this server has not entered it.
     core.respond(received.token, RequestPreVoteResponse(max(request.term, core.term), granted))
 
 
