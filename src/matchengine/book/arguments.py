@@ -29,13 +29,13 @@ TimeInForceWord: TypeAlias = Literal[
 class BookTerms(TypedDict, total=False):
     """The optional keywords of an order, which ``docs/reference/orders.md`` explains.  None is the same as omitted."""
 
-    #: "gtc", "ioc", "fok", "day", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
+    #: "gtc", "ioc", "fok", "day", "gtd", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
     time_in_force: SupportsIndex | TimeInForceWord | None
     #: The time, on the book's clock, at which the order expires.
     expire_time: SupportsIndex | datetime | None
-    #: Reject the order if it would trade at once.
+    #: Reject the order if it would trade at once, unless the rule ``reprice_post_only`` moves it.
     post_only: bool
-    #: "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
+    #: "allowed" (the default), "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
     self_trade: SupportsIndex | str | None
     #: The order waits until a trade has reached this price.
     stop_price: Number | None
@@ -49,7 +49,7 @@ class BookTerms(TypedDict, total=False):
     display_quantity: Number | None
     #: Cancel the order unless this quantity trades at once.
     min_quantity: Number | None
-    #: "primary", "market" or "midpoint".
+    #: "none" (the default), "primary", "market" or "midpoint".
     peg: SupportsIndex | str | None
     #: An offset that is added to the pegged price.
     peg_offset: Number | None

@@ -190,7 +190,10 @@ def length_of(name: str, given: Any) -> int | None:
 
 
 def parse_table_time(field: str, value: Any) -> int:
-    """Like ``parse_time``, but also accepts a timedelta since time 0, and NumPy's datetimes, which count as UTC."""
+    """Like ``parse_time``, but also accepts a whole float or Decimal, a timedelta and a NumPy datetime.
+
+    A timedelta counts from time 0, and a NumPy datetime is taken as UTC.
+    """
     if isinstance(value, str):
         raise TypeError(f"{field}: {shown(value)} is a text; convert it to a datetime, a timedelta or a whole number")
     if isinstance(value, time):
@@ -280,7 +283,10 @@ def _is_empty(value: Any) -> bool:
 
 
 def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
-    """The null mask, and the non-null cells.  With the nulls left in, NumPy would round large integers to floats."""
+    """The null mask, and the cells that it does not cover.  In a list or a plain array, no cell is masked.
+
+    With the nulls left in, NumPy would round large integers to floats.
+    """
     if isinstance(column, np.ma.MaskedArray):
         return np.ma.getmaskarray(column), column.compressed()
     # Polars would create a Python object for each string or decimal.  Arrow avoids that, if pyarrow is installed.

@@ -43,7 +43,7 @@ class TermsRecord(msgspec.Struct, frozen=True, gc=False):
     #: For an iceberg in the book, the hidden reserve.  For an inactive trailing stop, the distance.  For a stop that
     #: was already reached, the original stop price.
     hidden: int = 0
-    #: The limit price of a stop-limit order, whose key holds the stop price; 0 for other orders.
+    #: The limit price of an untriggered stop-limit order; 0 for other orders.
     limit: int = 0
     #: For a stop, its self-trade prevention.  In the book, AUCTION_ONLY, OPENING_ONLY or 0.
     choice: int = 0

@@ -30,7 +30,7 @@ class State:
 
     def __init__(self, level: int) -> None:
         self.level = level
-        #: The exchange time of the last batch.
+        #: The current exchange time.
         self.time = 0
         #: The clearing house's pre-trade verdict on the current futures command; None for a batch without one.
         self.clearance: Clearance | None = None
@@ -75,7 +75,7 @@ class State:
             self.books[order.instrument].day_orders[order.order_id] = order
 
     def hold(self, order: Order) -> int:
-        """Recompute an order's hold after a change of price or quantity; returns the change in the locked balance."""
+        """Set an order's hold to what it needs now; returns the change in the locked balance."""
         assets = self.books[order.instrument].assets
         if not assets:
             return 0

@@ -13,13 +13,13 @@ from matchengine.exchange.client_ids import FIRST_TEXT, REMEMBERED, unpack_texts
 
 
 class Texts:
-    """The texts by account and number, the oldest first."""
+    """The texts by account and number, in eviction order: oldest first, but a text that was spared moves to the end."""
 
     def __init__(self) -> None:
         self._texts: OrderedDict[tuple[int, int], str] = OrderedDict()
 
     def __iter__(self) -> Iterator[tuple[int, str]]:
-        """All texts as (account, text) pairs, the oldest first."""
+        """All texts as (account, text) pairs, in eviction order."""
         return ((account, text) for (account, _), text in self._texts.items())
 
     def get(self, account: int, number: int) -> str:

@@ -46,7 +46,7 @@ class Triggers:
             yield
 
     def _is_overdue(self, book: OrderBook) -> bool:
-        """Whether a phase change or the end of day is due, which must happen before any more orders are triggered."""
+        """Whether the cascade must wait for a due phase change or end of day; never below the level TRADING_DAYS."""
         return self._state.level >= levels.TRADING_DAYS and 0 < book.rules.due <= self._state.time
 
     def _take_hidden(self, book: OrderBook, taker: Order, limit: int) -> Iterator[None]:
@@ -56,7 +56,7 @@ class Triggers:
             self._matching.rest(book, taker)
 
     def _pass_last_price(self, book: OrderBook) -> Iterator[None]:
-        """Move the trailing stops, and mark the stops that the last price has reached."""
+        """Move the trailing stops and, if the feature level allows, mark the stops that the last price has reached."""
         level = self._state.level
         yield from follow_last_price(book, level)
         kept_from = levels.STOPS_KEPT_ALWAYS if book.rules.is_continuous else levels.STOPS_KEPT_IN_AUCTIONS
@@ -78,7 +78,7 @@ class Triggers:
         self._reports.order(order, ExecType.TRIGGERED, order.status)
         matching.end_oco_leg(order)
         yield from matching.cancel_outliers(book, order, order.price)
-        # The notional was checked at the stop price on entry, and the market may be far from that price now.
+        # The notional was checked on entry, but the order may now trade at a much higher price.
         if book.valued_at(order, state.level) > matching.highest_price(order):
             stopped = Reason.AMOUNT_OUT_OF_LIMITS
         else:
@@ -105,7 +105,7 @@ class Triggers:
 
 
 def reached_stop(book: OrderBook) -> Order | None:
-    """The next stop that the last price has reached; buy stops come first."""
+    """The next stop that the last price has reached; buy stops and take-profit sells come first."""
     if book.last_price:
         for side, orders in book.sides.items():
             if orders.stops and orders.stops.first_key() <= -price_key(side, book.last_price):
