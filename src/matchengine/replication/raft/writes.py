@@ -54,8 +54,9 @@ class Writes:
         #: The index of the last entry that was handed to the disk.
         self._handed_upto: Index = log.last_index
         self._hard_state: HardState | None = None
-        #: The numbers of the writes that hold the latest change of term or vote, and of the term alone; 0 once durable.
+        #: The number of the write that holds the latest change of term or vote; 0 once it is durable.
         self._hard_number = 0
+        #: The number of the write that holds the latest change of term; 0 once it is durable.
         self._term_number = 0
         #: Parts of the current write.
         self._reset: SnapshotMeta | None = None
@@ -128,7 +129,7 @@ class Writes:
         """The write ``number`` and all before it are durable."""
         self._finished_at = now
         while self._pending and self._pending[0].number <= number:
-            # A truncation or a reset may have lowered ``upto`` below what is durable already.
+            # A reset may have lowered ``upto`` below what is durable already.
             self._log.durable = max(self._log.durable, self._pending.popleft().upto)
         # A later write may hold a newer term or vote, and messages that rely on them must still wait for it.
         if self._hard_number <= number:
@@ -151,7 +152,7 @@ class Writes:
         for pending in self._pending:
             if pending.upto >= index:
                 return pending.number
-        # The disk has not been given the entry yet.  It is in the next write.
+        # The disk has not been given the entry yet.  It is in the current write.
         return self.current
 
     def stalled_for(self, now: int) -> int:

@@ -72,7 +72,7 @@ class _Query(NamedTuple):
 class Applier:
     """Drives one state machine.
 
-    ``on_applied(entries, results, index)`` is called after each batch, and with no entries after each restore.
+    ``on_applied(entries, results, index)`` is called after each batch, and with no entries when restoring ends.
     ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
 
     If ``on_due`` is given, the owner starts the snapshots: ``on_due()`` is called once each time that a snapshot
@@ -120,7 +120,7 @@ class Applier:
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
-        #: Set when a long command has ended or a batch has used up its budget, until the next call of :meth:`go_on`.
+        #: Set when a long command has ended, or a batch has used up its bytes or its time; :meth:`go_on` clears it.
         self._pausing = False
         self._more_asked = False
         self._queries: deque[_Query] = deque()
@@ -387,11 +387,14 @@ class Applier:
     @property
     def has_new_entries(self) -> bool:
         """Whether anything was applied since the last snapshot."""
-        # A failed snapshot has reset the counter, although no snapshot covers those entries.
+        # An attempt that found the state unstorable has reset the counter, although no snapshot covers those entries.
         return self._entries_since_snapshot > 0 or bool(self.snapshot_fault)
 
     def take_snapshot(self, done: Done) -> None:
-        """Take a snapshot as soon as possible; during a restore, ``done`` gets the restored snapshot's index."""
+        """Take a snapshot as soon as possible; ``done`` gets its index, or NothingNewError if nothing is new.
+
+        Without ``on_due``, a request during a restore is answered with the restored snapshot's index.
+        """
         if self.restoring:
             self._asked.append(done)
         elif not self.has_new_entries:
@@ -628,8 +631,8 @@ class WaitingReads:
 
 
 # --- warm memory ---------------------------------------------------------------------------
-# Page faults on fresh memory take several times as long as copying into it.  A node's allocator keeps freed memory for
-# the thread that used it (see ``keep_freed_memory``), so the worker can take the faults before a snapshot's pause.
+# Page faults on fresh memory take several times as long as copying into it.  After ``keep_freed_memory``, glibc keeps
+# freed memory for the thread that used it, so the worker can take the faults before a snapshot's pause.
 
 #: The warm-up allocates memory in pieces of this size.  A smaller snapshot gets no warm-up, because its page faults
 #: take only a few milliseconds.

@@ -54,8 +54,8 @@ def compare_clocks(
 ) -> Comparison | None:
     """The cluster's time is the median of the voters' clocks; None unless a majority of the voters has answered.
 
-    ``answers`` has None for a voter that cannot report its time.  ``log_base_ns`` is the highest timestamp in the log,
-    minus the monotonic clock.
+    ``answers`` has None for a voter that cannot report its time.  ``log_base_ns`` is the state machine's time (0 for
+    a machine without sessions), minus the monotonic clock.
     """
     # Requiring a quorum costs no availability, because a leader needs one anyway.  Without it, an isolated node would
     # confirm its own clock.
@@ -65,9 +65,9 @@ def compare_clocks(
     if own_id in voters:
         known[own_id] = own_base_ns
     bases = sorted(known.values()) or [own_base_ns]
-    # An even number of clocks has two medians; take the one nearer to the log's time.  That time is normally in the
-    # past, so a clock that is ahead loses to a correct one.  It is also the same on all nodes, so they choose the same
-    # clock and do not hand leadership back and forth.
+    # An even number of clocks has two medians; take the one nearer to the state machine's time.  That time is normally
+    # in the past, so a clock that is ahead loses to a correct one.  All nodes get it from the same log, so they choose
+    # the same clock and do not hand leadership back and forth.
     medians = bases[(len(bases) - 1) // 2], bases[len(bases) // 2]
     base_ns = min(medians, key=lambda median: abs(median - log_base_ns))
     right = [voter for voter, base in known.items() if not is_wrong(base - base_ns)]

@@ -1,7 +1,7 @@
 """What the replica needs from its environment: a disk, a network, a worker and a clock.
 
 Each call returns at once.  Its callback runs later, on the node's thread, never inside the call.  The adapters are in
-``backends`` and ``transport``; the simulator has its own.
+``backends``, ``transport`` and ``host``; the simulator has its own.
 """
 
 from __future__ import annotations

@@ -88,10 +88,10 @@ class _Delivery:
 class Replica:
     """Runs one server.
 
-    ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the operator's log,
-    about elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets
-    each change of :attr:`snapshot_fault`.  For ``may_snapshot`` see :class:`contracts.backend.Listener`, and for
-    ``timer`` see :class:`Applier`.
+    ``on_soft_state`` gets role, term and leader after they have changed; it may miss a brief state.  ``on_notice`` gets
+    messages for the operator's log, about elections and timeouts.  ``on_stop`` gets the error that stops the server,
+    once.  ``on_snapshot_fault`` gets each change of :attr:`snapshot_fault`.  For ``may_snapshot`` see
+    :class:`contracts.backend.Listener`, and for ``timer`` see :class:`Applier`.
     """
 
     def __init__(
@@ -187,7 +187,8 @@ class Replica:
     def pump(self) -> bool:
         """Do what the core asks for; returns whether there is more to do.
 
-        Returns after a batch of entries or one step of a long command, so that the owner can serve its sockets.
+        Takes at most one batch of entries from the core, and does at most one step of the applier's waiting work, so
+        that the owner can serve its sockets.
         """
         for _ in _ROUNDS_PER_PUMP:
             if self._stopped is not None or not self._raft.has_ready():
@@ -195,7 +196,7 @@ class Replica:
             ready = self._raft.ready()
             self._raft.advance()
             self._perform(ready)
-            # Also return before applying entries if a response is pending: the owner can send it only after this call.
+            # Also stop before the next batch if a response is pending: the owner can send it only after this call.
             if ready.apply or (ready.responses and self.core.log.can_apply):
                 break
         if self._applier.has_more:
@@ -319,7 +320,7 @@ class Replica:
             self._applier.take_snapshot(self._wanted_snapshot_ended)
 
     def _wanted_snapshot_ended(self, outcome: Outcome | Failure) -> None:
-        """Tell the core if the state cannot be stored.  After any other failure, the core asks again later."""
+        """Tell the core if the state cannot be stored.  After any other failure, the core may ask again."""
         if isinstance(outcome, Failure) and isinstance(outcome.error, UnstorableStateError):
             self.step(SnapshotFailed())
 

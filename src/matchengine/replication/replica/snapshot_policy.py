@@ -19,10 +19,10 @@ _MAX_GROWTH: Final = 4
 #: A snapshot counts as *long* if it pauses the node for at least this time.  Such a pause delays clients more than a
 #: change of leader does.
 LONG_PAUSE_S: Final = 0.2
-#: Under the default policy, long snapshots are this many entries apart for each second that they pause the node.
+#: A :func:`stretched_policy` allows this many entries between two snapshots for each second that they pause the node.
 _ENTRIES_PER_PAUSE_S: Final = 160_000
-#: Under the default policy, long snapshots are at most this many entries apart, because those entries are held in
-#: memory, and a restart has to replay them.
+#: The maximum of ``entries`` in a :func:`stretched_policy`, because those entries are held in memory, and a restart
+#: has to replay them.
 _MAX_ENTRIES: Final = 256 * 1024
 
 
@@ -34,7 +34,7 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
     times ``bytes``.  ``head_start`` lowers both thresholds by that fraction, below 1, for the first snapshot after a
     start or a restore.  Each node overwrites it with a value of its own; see :meth:`staggered`.
 
-    A node that is given no policy takes long snapshots less often (``docs/reference/machines.md``, Long snapshots).
+    A node that is given no policy may take long snapshots less often (``docs/reference/machines.md``, Long snapshots).
     """
 
     entries: int = 8192
