@@ -1,9 +1,9 @@
 """One term of leadership: appending, replicating, committing, and stepping down in time.
 
-Rules of this file.  An entry is committed when a majority of the voters holds it durably and it, or one after it, is
-of this term (section 5.4.2).  The leader counts itself only for entries on its own disk.  A ``Leadership`` is created
-when an election is won and dropped when the leader steps down, together with its pending reads, membership changes and
-transfer.
+Rules of this file.  An entry of this term is committed when a majority of the voters holds it durably, and all earlier
+entries are committed with it (section 5.4.2).  The leader counts itself only for entries on its own disk.  A
+``Leadership`` is created when an election is won and dropped when the leader steps down, together with its pending
+reads, membership changes and transfer.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class Leadership:
         return False
 
     def _is_full(self, key: int, size: int) -> bool:
-        """Refuse the proposal if too many entries or bytes are uncommitted; returns whether it was refused."""
+        """Refuse the proposal if it would exceed a limit on uncommitted entries or bytes; returns True if refused."""
         config, log = self._core.config, self._core.log
         # A leader without a majority would otherwise collect proposals until its memory is used up.
         full = (
@@ -201,7 +201,7 @@ class Leadership:
         self._need_all()
 
     def _need_all(self) -> None:
-        """Stop deferring replication to any voter until the next acknowledgement; non-voters are always spare."""
+        """Treat no voter as spare until ``_mark_spares`` chooses again; non-voters are always spare."""
         for progress in self.peers.values():
             progress.is_spare = not progress.is_voter
 
@@ -229,7 +229,7 @@ class Leadership:
 
     @property
     def _is_leaving(self) -> bool:
-        """Whether the committed configuration removes or demotes this leader, which steps down after applying it."""
+        """Whether the latest configuration is committed and gives this leader no vote, so that it must step down."""
         membership = self._core.membership
         return membership.is_settled and self._core.id not in membership.voters
 
@@ -413,7 +413,7 @@ class Leadership:
     # --- time ------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Step down if this leader cannot make progress, send heartbeats, and abort an overdue transfer."""
+        """Step down if necessary, send the heartbeats that are due, and continue or abort a running transfer."""
         core = self._core
         self._note_late_voters()
         # Heartbeats do not need the disk, so the followers would never notice that the leader's disk has stalled.
@@ -469,7 +469,7 @@ class Leadership:
         return not was_late and progress.unanswered_for(now) < timeout // 2
 
     def _hears_quorum(self) -> bool:
-        """Whether a majority of voters answered within the lease (thesis section 6.2)."""
+        """Whether a majority of voters answered within the lease (thesis section 6.2) or are in their grace period."""
         core = self._core
         # The leader counts itself only if it is a voter; a departing leader needs a quorum of the others.
         heard = [peer for peer, p in self.peers.items() if self._is_heard(p) or p.is_in_grace(core.now)]
@@ -507,7 +507,7 @@ class Leadership:
 
     @property
     def has_requests(self) -> bool:
-        """Whether :meth:`flush` would send anything."""
+        """Whether :meth:`flush` has anything to do."""
         if self._can_begin_reads:
             return True
         core = self._core
@@ -522,7 +522,7 @@ class Leadership:
         return self.reads.can_begin and self.has_committed
 
     def flush(self) -> None:
-        """Send everything that is due since the last call."""
+        """Begin a read round if one is due, and send the appends and snapshots that are due."""
         # Start the read round first, so that the appends below carry its number and help to confirm it.
         if self._can_begin_reads:
             self._begin_reads()

@@ -54,15 +54,14 @@ class RaftLog:
         self._sums = _sums_of(self._entries)
         self.last_index: Index = self._base + len(self._entries)
         self.last_term: Term = self._entries[-1].term if self._entries else self._base_term or 0
-        #: The highest index known to be committed.  After a restart this is the snapshot's index, until the server
-        #: learns more from a leader.
+        #: The highest index known to be committed.  After a restart it begins at the snapshot's index, or at 0.
         self.commit = start
-        #: The highest index given to the state machine by ``take_apply``, and the highest that it has reported as
-        #: applied.
+        #: The highest index given to the state machine, as an entry or in a snapshot, and the highest that it has
+        #: reported as applied.  Both begin at the snapshot's index, or at 0.
         self.handed = self.applied = start
         #: The highest index that is on this server's disk.
         self.durable = self.last_index
-        #: Whether the state machine has to restore ``snapshot`` before it applies anything else.
+        #: Whether the state machine has to restore a snapshot from the leader before it applies anything else.
         self.restoring = False
         #: Payload bytes of the entries that are committed but not yet applied.
         self.unapplied_bytes = 0
@@ -127,7 +126,7 @@ class RaftLog:
         return tuple(self._entries[first - self._base - 1 : last - self._base])
 
     def batch(self, first: Index, max_entries: int, max_bytes: int, last: Index | None = None) -> tuple[Entry, ...]:
-        """Entries from ``first`` to ``last`` within both bounds, but always at least one if there is any."""
+        """Entries from ``first`` to ``last`` within both limits, but always at least one if there is any."""
         at = first - self._base - 1
         end = len(self._entries) if last is None else last - self._base
         chosen = self._entries[at : min(end, at + max_entries)]

@@ -15,6 +15,7 @@ it does not help, the leader probes earlier indexes.
     any        the follower acknowledges an append or a snapshot           DOUBLING     (the search is over)
 
 ``floor`` is the lowest index at which it is worth beginning an append: above the match index, and still in our log.
+If several rows apply, the table's first row takes precedence, and then a row that leads to EXHAUSTED.
 
 The step doubles because backing up too far only costs bytes, whereas each probe costs a round trip.  The second pass
 (SINGLE) exists because a HashiCorp Raft server that has installed a snapshot also rejects every index before the start
@@ -45,7 +46,7 @@ class MatchSearch:
     def __init__(self) -> None:
         self.phase = SearchPhase.DOUBLING
         self._step = 1
-        #: The first index that was rejected; the second pass starts there.
+        #: The rejected index at which the doubling began; the second pass starts there.
         self._start: Index = 0
 
     def finish(self) -> None:
@@ -59,7 +60,7 @@ class MatchSearch:
         ``last_log`` is the follower's last index, ``match`` its match index (0 if unknown), and ``first_offered`` the
         oldest entry that we can send.
         """
-        # The follower's log ends before ``prev``, so skip back to its end.
+        # The follower's log ends before ``prev - 1``, so skip back to its end.
         if last_log + 1 < prev:
             return last_log + 1
         floor = max(match + 1, first_offered)
@@ -71,7 +72,7 @@ class MatchSearch:
         return self._step_back(prev, floor, match, first_offered)
 
     def _step_back(self, prev: Index, floor: Index, match: Index, first_offered: Index) -> Index:
-        # Remember the first rejection: the second pass starts there, to try every index that the first pass skips.
+        # Remember where the doubling begins: the second pass starts there, to try the indexes that this pass skips.
         if self._step == 1:
             self._start = prev
         # The probes have reached the floor without a match, so they may have skipped an index at which the logs match.
@@ -79,7 +80,7 @@ class MatchSearch:
             self.phase = SearchPhase.SINGLE
             following = self._start
         else:
-            # A rejection below the floor means that the follower has lost entries that it acknowledged, or needs
+            # A rejection below the floor suggests that the follower has lost entries that it acknowledged, or needs
             # entries that we have compacted.  Then back up at most to just before the oldest entry that we can send,
             # which triggers a snapshot.
             earliest = floor if prev >= floor else first_offered - 1

@@ -46,7 +46,7 @@ class Membership:
 
     def truncate_from(self, index: Index) -> None:
         """Forget the configurations at ``index`` and later, which were truncated from the log."""
-        # The oldest configuration always stays: it is committed, or the only one known.
+        # The oldest configuration always stays: it is committed, or it is the empty one that precedes the log.
         while len(self._history) > 1 and self._history[-1][0] >= index:
             self._history.pop()
         self._choose_latest()
@@ -73,7 +73,7 @@ class Membership:
 
     @property
     def is_settled(self) -> bool:
-        """Whether the latest configuration is committed."""
+        """Whether the latest configuration is known to be committed."""
         return len(self._history) == 1
 
     def knows(self, server_id: ServerId) -> bool:

@@ -69,7 +69,7 @@ class RequestVoteResponse(msgspec.Struct, frozen=True, gc=False):
 
 
 class RequestPreVote(msgspec.Struct, frozen=True, gc=False):
-    """Ask whether a vote in ``term`` would be granted; no server changes its term for it (thesis section 9.6)."""
+    """Ask whether a vote in ``term`` would be granted; the receiver keeps its term (thesis section 9.6)."""
 
     term: Term
     last_log_index: Index
@@ -84,7 +84,7 @@ class RequestPreVoteResponse(msgspec.Struct, frozen=True, gc=False):
 
 
 class TimeoutNow(msgspec.Struct, frozen=True, gc=False):
-    """Tell the target of a leadership transfer to stand for election at once (thesis section 3.10)."""
+    """Tell the leader's chosen successor to stand for election at once (thesis section 3.10)."""
 
 
 class TimeoutNowResponse(msgspec.Struct, frozen=True, gc=False):
@@ -122,7 +122,7 @@ class Received(msgspec.Struct, frozen=True, gc=False):
     """A peer's request arrived.  ``token`` identifies the call; exactly one ``Respond`` carries it back.
 
     ``sender`` and ``sender_address`` are the id and the address that the peer announced (may be ``""``).
-    ``is_nameless`` (local) is set if the peer announced no id, so that ``sender`` was derived from its address.
+    ``is_nameless`` (local) is set if the peer announced only its address, from which the core then derives ``sender``.
     """
 
     token: int
@@ -159,7 +159,7 @@ class Written(msgspec.Struct, frozen=True, gc=False):
 
 
 class Applied(msgspec.Struct, frozen=True, gc=False):
-    """The state machine has processed every entry up to ``index`` (after a restore: the snapshot's)."""
+    """The state machine has processed every entry up to ``index``, or restored a snapshot that ends there."""
 
     index: Index
 
