@@ -96,7 +96,7 @@ class RowRunner:
         if self._writer is not None or self._attributes is not None:
             return start + 1
         now = self._times[start]
-        # A row can itself schedule an event: the end of a volatility auction, or the expiry of a DAY order at midnight.
+        # Even a row without attributes can schedule an event: a volatility auction's end, or a DAY order's expiry.
         if self._engine.rule(INSTRUMENT, Rule.AUCTION_TIME):
             return bisect_right(self._times, now, start, end)
         next_due = min(self._engine.next_end() or MAX_INT64, now - now % A_DAY + A_DAY)

@@ -124,7 +124,7 @@ class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
 
 
 class PriceLevel(NamedTuple, Generic[Value]):
-    """The displayed ``quantity`` and the number of ``orders`` at one price."""
+    """The displayed ``quantity`` and the number of displayed ``orders`` at one price."""
 
     side: int
     price: Value

@@ -99,7 +99,7 @@ class Reporter:
     def find_stops(self) -> None:
         """Find the existing stops, when reports are turned on for a book that already has orders."""
         missing, order_id, _ = self._engine.totals()
-        # The engine lists orders only by account, and cannot list its accounts, so scan the order ids downwards.
+        # Stops are not in the displayed book, and their accounts are unknown here, so scan the order ids downwards.
         while missing:
             if self._engine.order_by_id(order_id):
                 self._note_stop(order_id)
@@ -131,5 +131,5 @@ class Reporter:
 
 
 def _is_about_order(record: ReportRecord) -> bool:
-    """False for the summary of a mass cancel, and for the rejection of an amendment whose order was not found."""
+    """False for the summary of a mass cancel, and for a rejected cancel or amendment whose order was not found."""
     return bool(record.order_id) or record.exec_type == ExecType.REJECTED

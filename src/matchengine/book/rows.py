@@ -173,7 +173,10 @@ def _replace_flags(table: Table, is_replace: Array) -> Array:
 
 
 def _add_terms(table: Table, actions: Array, commands: Array, maker: Commands) -> Array | None:
-    """Rebuild the commands of the rows that have optional terms, and return the attribute records of all rows."""
+    """Rebuild the commands of the rows that have optional terms other than ``time_in_force``.
+
+    Returns the attribute records of all rows, or None if no row has such terms.
+    """
     terms_by_row = _further_terms(table, actions)
     if not terms_by_row:
         return None

@@ -107,7 +107,10 @@ def parse_scale(name: str, step: Number) -> Scale:
 
 
 def is_near(steps: Any, whole: Any, epsilon: float) -> Any:
-    """Whether ``steps`` differs from ``whole`` only by floating-point error.  The arguments may be NumPy arrays."""
+    """Whether ``steps`` differs from ``whole`` only by floating-point error.
+
+    False if the tolerance would exceed ``MAX_FLOAT_SLACK``.  ``steps`` and ``whole`` may be NumPy arrays.
+    """
     slack = FLOAT_SLACK + 2 * epsilon * abs(steps)
     return (abs(steps - whole) <= slack) & (slack <= MAX_FLOAT_SLACK)
 

@@ -25,7 +25,7 @@ _NAMES: Final = (
 )
 _NAMES_BY_KEY: Final = {column_key(name): name for name in _NAMES}
 #: Patterns for likely wrong names of three columns.  If the table lacks one of these columns, an unknown column that
-#: matches its pattern is an error.
+#: matches its pattern is an error, unless it is empty or ignored.
 _NEAR_MISSES: Final = {
     "time": re.compile(r"time|date|stamp|^ts(event|recv)?$"),
     "cl_ord_id": re.compile(r"orderid|^o?id$"),

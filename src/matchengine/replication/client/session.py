@@ -147,7 +147,7 @@ class Ticket(Generic[A]):
 class ClientSession(Generic[C, A]):
     """One session with a cluster; at most ``window`` commands, or batches of them, may be unanswered.
 
-    ``watch``, if set, is called after every response from the stream, and on a gRPC stream also after every write.
+    ``watch``, if set, is called after every write of commands to the stream, and after every response from it.
     ``new_stream`` opens a stream to the node at an address.  The first command opens the session, unless :meth:`open`
     has done so.
     """
@@ -218,7 +218,7 @@ class ClientSession(Generic[C, A]):
 
     @property
     def in_flight(self) -> int:
-        """Commands on the wire that have no answer yet."""
+        """The number of commands on the current stream that have no answer yet."""
         return self.driver.commands.in_flight
 
     @property
@@ -245,7 +245,8 @@ class ClientSession(Generic[C, A]):
         """Find the leader and open the session, if it is not open yet.
 
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError, and the errors of
-        :meth:`begin_call` and ``before_commands``.
+        :meth:`begin_call` and ``before_commands``.  If the session has ended and cannot be renewed, raises the error
+        that ended it.
         """
         require_grpc_threads()
         self._begin_open()
@@ -376,7 +377,7 @@ class ClientSession(Generic[C, A]):
                 raise StoppedError("the client was closed") from None
 
     def renew(self) -> None:
-        """Start opening a new session if this one has expired, the cluster has closed it, or a renewal was refused.
+        """Start opening a new session after a SessionExpiredError or a SessionClosedError, or after a refused renewal.
 
         Later commands wait for the new session, as they do for a new leader.
         """
@@ -514,10 +515,11 @@ class ClientSession(Generic[C, A]):
         return future
 
     async def call(self, command: C, on_queued: Callable[[bool], None]) -> A:
-        """Queue a command that is a :class:`UnaryCall`, and return its answer; raises RefusedError if it is refused.
+        """Queue a command that is a :class:`UnaryCall`, and return its answer.
 
-        If the caller gives up before any node has the command, the command is withdrawn.  Otherwise the session keeps
-        retrying.  ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
+        Raises RefusedError if the unary call is refused; on the stream, a refusal comes as the answer.  If the caller
+        gives up while no node can have the command, the command is withdrawn.  Otherwise the session keeps retrying.
+        ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
         """
         await self._take_room()
         await self._wait_in_line()
@@ -588,7 +590,7 @@ class ClientSession(Generic[C, A]):
         return None
 
     async def close(self) -> None:
-        """End the session at the cluster, within the timeout; commands in flight fail with StoppedError."""
+        """Fail the unanswered commands with StoppedError, and try for a limited time to end the session."""
         self._is_closed = True
         self.driver.end(StoppedError("the client was closed"))
         await self._opening.abandon()
