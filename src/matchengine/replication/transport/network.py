@@ -273,7 +273,7 @@ class _Peer:
 def _is_too_old(request: Request, error: BaseException) -> bool:
     """Whether the error shows that the peer does not support pre-votes, which HashiCorp Raft added in 1.7.
 
-    If this error counted as no response, no candidate could win a pre-vote while another server is down.  Counting it
+    If this error counted as no response, no candidate could win a pre-vote whose majority needs that peer.  Counting it
     as a grant can at worst start an election that fails.
     """
     if not isinstance(request, RequestPreVote) or not isinstance(error, grpc.aio.AioRpcError):

@@ -20,7 +20,8 @@ Decode: TypeAlias = Callable[[Request, Any], Response]
 
 #: The exceptions that mean that a call got no usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)
-#: The status codes of a call to which no server has responded.  A node of another cluster also sends UNAVAILABLE.
+#: The status codes that gRPC reports when no server has responded.  A node may send them too, as when it belongs to
+#: another cluster or its certificate has expired.
 _SILENCE: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
 
 
@@ -37,7 +38,7 @@ def reason_of(error: BaseException) -> str:
 
 
 def is_refusal(error: BaseException) -> bool:
-    """Whether a call has reached a server, which refused it or gave a response that cannot be used."""
+    """Whether the error is a status outside ``_SILENCE``, a refusal by another cluster, or an invalid response."""
     if isinstance(error, grpc.aio.AioRpcError):
         return error.code() not in _SILENCE or read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER
     return isinstance(error, WireError)

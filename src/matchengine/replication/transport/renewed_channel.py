@@ -28,8 +28,8 @@ from matchengine.replication.transport.host_names import HostName
 _RENEW_S: Final = 5.0
 #: How often a replaced channel is polled to see whether its calls have ended.
 _POLL_S: Final = 1.0
-#: The interval of the check for an unused channel.  A channel that cannot connect stops dialing after one to two
-#: intervals without a call.
+#: The interval of the check for an unused channel.  A channel that has failed to connect stops dialing after one to
+#: two intervals without a call.
 _UNUSED_S: Final = 0.5
 
 _Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
@@ -142,7 +142,7 @@ class RenewedChannel:
                 self._check_dialing_later()
 
     def _follow_name(self, name: HostName) -> None:
-        """Switch to the cached IP addresses during a DNS outage, and back to the name afterwards."""
+        """Switch an unconnected channel to the cached IP addresses in a DNS outage, and back to the name afterwards."""
         is_ready = self.newest.get_state() is grpc.ChannelConnectivity.READY
         # Refresh the cached addresses unless the connection has stayed up: the host may have moved.
         if not (is_ready and self._was_ready):

@@ -47,9 +47,10 @@ _logger = logging.getLogger(__name__)
 class RaftTransportService(RaftTransportServicer):
     """Passes requests to ``handler`` on the loop's thread; a pipeline's requests are passed in the order of sending.
 
-    Responses contain ``server_id`` and ``address``.  ``create_sink`` is called on another thread for each incoming
-    snapshot.  If the core fails a request, the call ends with status UNKNOWN and the error's text, as on HashiCorp's
-    nodes.  With ``identify``, a request is refused unless the id in its header matches the sender's certificate.
+    Responses contain ``server_id`` and ``address``.  ``create_sink`` is called on another thread for each snapshot that
+    the core accepts.  If the core fails a request, the call ends with status UNKNOWN and the error's text, as on
+    HashiCorp's nodes.  With ``identify``, a request is refused unless the id in its header matches the sender's
+    certificate.
     """
 
     def __init__(
