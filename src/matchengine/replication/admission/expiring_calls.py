@@ -1,7 +1,7 @@
 """Ends gRPC calls when the caller's certificate or the node's has expired.
 
-gRPC lets a server end calls, but not close a connection.  So the connection stays open, and every call on it is
-refused.
+gRPC lets a server end calls, but not close a connection.  So the connection stays open, and calls on it are refused
+instead.
 """
 
 from __future__ import annotations

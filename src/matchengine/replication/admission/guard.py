@@ -255,7 +255,7 @@ class _Call:
         #: key, it is not counted there.
         self.connection = "" if self.is_node else _connection(context)
         self.client = self.connection if identity is None or self.is_node else str(identity)
-        #: The size of the request, once the call counts against the limits of its client.
+        #: The bytes reserved for the request; None until the call counts against the limits of its client.
         self.counted_bytes: int | None = None
 
 

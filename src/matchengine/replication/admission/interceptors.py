@@ -42,7 +42,7 @@ class Interceptors(NamedTuple):
         if not is_built_in(method):
             return (*self.tracing, *self.own)
         # Nodes call each other's built-in services, so a program's interceptor that demands a token would stop the
-        # cluster.  The built-in streams last as long as their connections, so tracing spans for them would be useless.
+        # cluster.  Most built-in streams stay open indefinitely, so tracing spans for them would be useless.
         is_stream = handler.request_streaming or handler.response_streaming
         return () if is_stream else self.tracing
 

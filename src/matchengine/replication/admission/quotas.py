@@ -49,8 +49,8 @@ MAX_PAUSE_DELAY_S: Final = 10.0
 class ClientRate:
     """A per-client rate limiter (GCRA): ``limit`` units a second, with a burst of ``burst_s`` seconds' worth.
 
-    A ``limit`` of 0 disables it.  Call :meth:`take` before work whose cost is known, and :meth:`charge` after work
-    whose cost was not.
+    A ``limit`` of 0 disables it.  :meth:`take` may delay or refuse the work that it charges for; :meth:`charge` does
+    neither.
     """
 
     def __init__(self, limit: int, clock: Callable[[], float] = time.monotonic, burst_s: float = 0.0) -> None:
@@ -75,7 +75,7 @@ class ClientRate:
         return wait_s
 
     def charge(self, client: str, count: float) -> None:
-        """Charge ``count`` units for work that is already done; this delays the client's next :meth:`take`."""
+        """Charge ``count`` units without checking the limit; this may delay the client's next :meth:`take`."""
         if not self._limit:
             return
         now = self._clock()
@@ -112,8 +112,8 @@ class CallLimits:
         """Admit a call, and return how many seconds it must wait before it is served.
 
         ``size`` is the size of its request, or 0 for a request stream, which accounts for its own memory.  ``is_paced``
-        says that :meth:`pace` has already charged the call.  Raises BusyError if the client has reached a limit; do not
-        call :meth:`end` then.
+        says that :meth:`pace` has already charged the call.  Raises BusyError if the client has reached a limit or the
+        node has no room for the request; do not call :meth:`end` then.
         """
         if self._open_calls and self._open[client] >= self._open_calls:
             raise BusyError(
@@ -144,7 +144,7 @@ class CallLimits:
         return wait_s
 
     def charge(self, client: str, calls: float) -> None:
-        """Charge calls that have already been served to the client's rate."""
+        """Count calls against the client's rate, without delaying or refusing them."""
         if client:
             self._rate.charge(client, calls)
 
