@@ -3,8 +3,8 @@
 A gateway's batch combines the requests of many clients.  If a few of those requests are late or are retries, they have
 to be handled apart from the rest of the batch.
 
-Rules of this file.  The results are replicated, so nothing here raises an error, whatever bytes a client has sent.
-Commands are identified by their position in the batch, as in reports.
+Rules of this file.  The results are replicated, so no public function raises an error, whatever bytes a client has
+sent.  Commands are identified by their position in the batch, as in reports.
 """
 
 from __future__ import annotations

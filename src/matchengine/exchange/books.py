@@ -2,8 +2,8 @@
 
 Rules of this file.  Given the same calls, both implementations return the same results, byte for byte.  Results depend
 neither on the hash seed nor on how a batch is divided into steps.  The exceptions are the order of results that come
-"in any order", the number of steps, and ``bytes_to_copy``.  The engine passes only instruments that exist, and numbers
-that fit their fields.
+"in any order", the boundaries of chunks, the number of steps, and ``bytes_to_copy``.  The engine passes only
+instruments that exist, and numbers that fit their fields.
 """
 
 from __future__ import annotations
@@ -297,7 +297,7 @@ class Books(OpenOrders, Protocol):
         """The number of reports with each non-zero reason since these books were created."""
 
     def levels(self, instrument: int, side: int, after: int, most: int) -> list[Level]:
-        """Up to ``most`` price levels of a side, after the price ``after``; 0 starts at the best price."""
+        """Up to ``most`` price levels of a side, after the existing one at ``after``; 0 starts at the best price."""
 
     def price_level(self, instrument: int, side: int, price: int) -> tuple[int, int]:
         """The displayed quantity and the number of orders at a price."""
@@ -306,7 +306,10 @@ class Books(OpenOrders, Protocol):
         """The displayed orders at a price, from the front of its queue."""
 
     def queue(self, instrument: int, side: int, after: int, most: int) -> bytes:
-        """Up to ``most`` orders of a side, as ADDED updates, after the order id ``after``; 0 starts at the front."""
+        """Up to ``most`` displayed orders of a side, as ADDED updates, after the one with the id ``after``.
+
+        With 0, they start at the front.
+        """
 
     def auction_result(self, instrument: int) -> AuctionResult:
         """The indicative price, quantity and imbalance if the book were uncrossed now."""

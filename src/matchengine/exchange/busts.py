@@ -207,7 +207,7 @@ def _open_order(order_id: int, books: Books) -> FullReport | None:
 
 
 def _held_asset(order: FullReport, books: Books) -> int | None:
-    """The asset that an order's hold locks; None if the instrument has no assets, or for a market buy in an auction."""
+    """The asset that an order's hold locks; None without assets, or for a market buy that is not a waiting stop."""
     if (assets := books.assets(order.instrument)) is None:
         return None
     if order.side == Side.SELL:
@@ -271,9 +271,9 @@ def _opposites(
     fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting
 ) -> Iterator[FullReport]:
     """The reversing report for each party, each followed by the fee account's report if there was a fee."""
-    # If the covering account is a party to the trade, reverse its fill first: it may need the proceeds to pay for the
-    # other party.  Otherwise reverse a rebate first, because the fee account may need that money to refund the other
-    # party's fee.
+    # From level FAIR_BUSTS on, if the covering account is a party to the trade, reverse its fill first: it may need the
+    # proceeds to pay for the other party.  Otherwise reverse a rebate first, because the fee account may need that
+    # money to refund the other party's fee.
     first = cover if setting.is_fair else None
     for fill in sorted(fills, key=lambda each: (each.account != first, each.settlement.fee if each.settlement else 0)):
         report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **orders.state(fill))
