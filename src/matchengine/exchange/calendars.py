@@ -165,7 +165,7 @@ class Calendars:
     def pass_time(self, market: CalendarContext) -> _Settings:
         """The rule changes for the instants that have passed.
 
-        If several instants of a calendar have passed, they collapse into one end of day and the latest phase.
+        If several instants of a calendar have passed, they collapse into at most one end of day and the latest phase.
         """
         wanted = {name: self._advance(name, market) for name in sorted(self.timetables)}
         self._note_due()

@@ -15,7 +15,7 @@ ORDERS: Final = 100
 
 
 def book_checksum(asks: Iterable[tuple[str, str]], bids: Iterable[tuple[str, str]]) -> int:
-    """CRC-32 of the best levels, each (price, quantity) as decimal strings, best price first.
+    """CRC-32 of all the given price levels, each (price, quantity) as decimal strings, best price first.
 
     The checksummed text has the asks, then the bids: each level's price and quantity, without the decimal point and
     leading zeros.  This is Kraken's method (guide "Spot WebSockets v2: Book Checksum").

@@ -76,7 +76,7 @@ def unpack_texts(records: bytes) -> list[tuple[tuple[int, int], str]] | None:
         at += head + length
         accounts.append(account)
         texts.append(records[at - length : at])
-    # Decimal ids map to themselves, so a record for one is malformed.
+    # An id that maps to itself needs no record, so a record for one is malformed.
     if at != len(records) or not all(map(_IS_TEXT, texts)) or any(map(_is_number, filter(bytes.isdigit, texts))):
         return None
     return [*zip(zip(accounts, map(_number, texts), strict=True), map(bytes.decode, texts), strict=True)]

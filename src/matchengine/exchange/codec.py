@@ -90,7 +90,7 @@ __all__ = [
 
 BATCH_HEADER_BYTES: Final = BATCH_HEADER.size
 ANSWER_HEADER_BYTES: Final = ANSWER_HEADER.size
-#: The size of a command record.  Records of attributes and conditions have the same size.
+#: The size of a command record.  Records of attributes, futures terms and conditions have the same size.
 COMMAND_BYTES: Final = COMMAND.size
 REPORT_BYTES: Final = REPORT.size
 
@@ -255,7 +255,8 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
     """One command; ``type`` is a :class:`CommandType`.
 
     ``cl_ord_id`` is the id of a NEW order, or the new id that a REPLACE assigns.  CANCEL, REDUCE and REPLACE name their
-    order in ``orig_cl_ord_id``.  ``invalid`` is 0, or the :class:`Reason` with which the exchange must reject it.
+    order in ``orig_cl_ord_id``.  ``invalid`` is 0, or a :class:`Reason` for which the exchange must reject the command.
+    A reason that gateways may not give becomes UNKNOWN_COMMAND.
 
     Commands that are not about an order keep their values in ``side``, ``price`` and ``quantity``.  The properties read
     these values by name.
