@@ -238,7 +238,7 @@ class BackupReader:
 
 @contextmanager
 def open_backup(path: Path) -> Iterator[BackupReader]:
-    """A reader of the file, or of standard input for ``-``; raises ValueError if it cannot be opened."""
+    """A reader of the file, or of standard input for ``-``; raises ValueError unless it can read a valid header."""
     with ExitStack() as opened:
         try:
             if path == STANDARD_STREAM:

@@ -67,7 +67,7 @@ class FileSystem(Protocol):
         ...
 
     def lock(self, handle: int) -> bool:
-        """Take the exclusive lock of the file without waiting; returns False if another process holds it."""
+        """Take the exclusive lock of the file without waiting; returns False if another handle holds it."""
         ...
 
     def rename(self, source: Path, target: Path) -> None:

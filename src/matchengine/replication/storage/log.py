@@ -122,7 +122,10 @@ class SegmentedLog:
         return damage
 
     def _refuse_lost_end(self, segments: Sequence[Segment]) -> None:
-        """Raise CorruptionError if the log lacks the last entry that was durable, or has another one in its place."""
+        """Raise CorruptionError if the entry recorded in ``log-end`` is neither in the log nor covered by a snapshot.
+
+        An entry that was compacted away counts as present; one with the same index and another term does not.
+        """
         end = self._end
         last = segments[-1].last if segments else 0
         if not end.index or (end.index <= last and self._is_known(segments, end.index, end.term)):

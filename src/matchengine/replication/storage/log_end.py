@@ -45,7 +45,7 @@ class LogEnd:
     """The record in the file ``path``: index and term of the newest entry known to be durable, 0 for none.
 
     ``term`` is 0 if the entry was not in the log when it was recorded, as after a reset.  The methods raise
-    ``OSError``; the log guards them with its fuse.
+    ``OSError``; callers guard them with the fuse.
     """
 
     def __init__(self, fs: FileSystem, path: Path) -> None:
@@ -61,7 +61,10 @@ class LogEnd:
         self._unsynced = 0
 
     def load(self) -> None:
-        """Read the record; raises CorruptionError if the file is missing or both slots are damaged."""
+        """Read the record; one damaged slot is tolerated.
+
+        Raises CorruptionError if the file is missing, has the wrong size or an unknown version, or has no intact slot.
+        """
         if not self._fs.exists(self.path):
             raise CorruptionError(f"{self.path}: the record of the log's end is gone; {REJOIN}")
         data = read_file(self._fs, self.path, _FILE_BYTES + 1)
@@ -88,7 +91,7 @@ class LogEnd:
         self.index, self.term = index, term
 
     def _write_both(self, record: bytes) -> None:
-        """Write both slots even if they are unchanged: after an earlier failed sync, syncing alone has no effect."""
+        """Write both slots even if they are unchanged: after a failed sync, syncing alone may have no effect."""
         handle = self._opened()
         for start in (0, _SLOT_BYTES):
             write_all(self._fs, handle, record, start)
