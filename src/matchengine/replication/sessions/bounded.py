@@ -92,7 +92,7 @@ class BoundedTable(SessionTable):
     # --- changing --------------------------------------------------------------------------
 
     def open(self, session_id: int, name: str, index: int) -> tuple[SessionStatus, int]:
-        """Open a session with this id, unless the id is 0 or belongs to an open or remembered session."""
+        """Open a session with this id if there is room; ID_TAKEN for 0 and the id of an open or remembered session."""
         if session_id == 0 or session_id in self.sessions or session_id in self.endings:
             return SessionStatus.ID_TAKEN, 0
         status = self.room(name)

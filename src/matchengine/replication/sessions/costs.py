@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-#: The number of commands that a session may always have in flight, even before their cost is known.
+#: The smallest window, in commands.  It is also the window of a session whose cost is not known.
 MIN_WINDOW: Final = 64
 #: Above MIN_WINDOW, a window holds at most this much execution time, because other clients queue behind it.
 _WINDOW_S: Final = 0.025

@@ -9,10 +9,10 @@ Answer::
     u8 version (1) | u8 status | u16 place | u64 value | payload
 
 In the answer to OPEN, ``value`` is the new session's id.  In the answers to EXPIRE, EXPIRE_SESSIONS and END_SESSIONS,
-it is the number of sessions that were closed.  In the answer to a command, it is the index of the entry that executed
-the command, or that answered it with LATE or FORGOTTEN; for any other refusal it is 0.  ``place`` is the command's
-position within that entry, from 0; index and place together order all executed commands.  In all other answers,
-``place`` is 0.
+it is the number of sessions that were closed.  In the answers to RAISE_LEVELS and COMMANDS, it is the entry's index.
+In the answer to a command, it is the index of the entry that executed the command, or that answered it with LATE or
+FORGOTTEN; for any other refusal it is 0.  ``place`` is the command's position within that entry, from 0; index and
+place together order all executed commands.  In all other answers, ``place`` is 0.
 
 From library level 1 on, the ``session`` of OPEN is the new session's id, a random number.  The payload of
 EXPIRE_SESSIONS is pairs of u64: a session's id and the index of its last entry.  END_SESSIONS ends sessions at an

@@ -102,7 +102,7 @@ class SnapshotReader:
         return meta
 
     def chunks(self) -> Iterator[bytes]:
-        """The state bytes; call :meth:`meta` first.  The snapshot is verified only after the last chunk."""
+        """The state bytes; call :meth:`meta` first.  The snapshot is fully verified only after the last chunk."""
         chain = 0
         while True:
             head = self._take(_CHUNK.size)

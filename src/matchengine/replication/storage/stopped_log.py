@@ -31,7 +31,7 @@ class StoppedLog:
                 self.troubles.append(f"{place}: {damage.value}")
 
     def read(self, first: Index, last: Index | None = None) -> Iterator[Entry]:
-        """The entries from ``first`` to ``last``, or to the end."""
+        """The readable entries from ``first`` to ``last``, or to the end."""
         for segment in self._segments:
             end = segment.last if last is None else min(last, segment.last)
             if first <= end:

@@ -99,7 +99,7 @@ class Storage:
         self.peers.retire()
 
     def perform(self, writes: Sequence[Write]) -> None:
-        """Make these writes durable, in their order, with one save of the hard state and one sync of the log."""
+        """Make these writes durable: save the last hard state, change the log in order, sync it, then compact it."""
         with self._fuse.guard("performing writes"):
             states = [write.hard_state for write in writes if write.hard_state is not None]
             if states:
@@ -166,8 +166,8 @@ def open_storage(
 ) -> Storage:
     """Open and lock the data directory of node ``node_id``.
 
-    Raises DataDirError if the directory does not belong to this node, CorruptionError for damage that a crash cannot
-    explain, and StorageError if the disk fails.
+    Raises DataDirError if the directory does not belong to this node, is in use or cannot be opened, CorruptionError
+    for damage that a crash cannot explain, and StorageError if the disk fails.
     """
     fs = fs if fs is not None else file_system_for(path)
     data_dir = DataDir.open(path, node_id, create=create, fs=fs)
@@ -208,7 +208,7 @@ def _covered(snapshots: SnapshotFiles) -> Index:
 
 
 def _refuse_lost_log(fs: FileSystem, data_dir: DataDir, state: HardState, snapshots: SnapshotFiles) -> None:
-    """Raise CorruptionError if the log has disappeared from a directory of the first format version.
+    """Raise CorruptionError if a directory of the first format version has lost its log and has no snapshot.
 
     A crash cannot explain this: the log was created before the first term was saved, and the whole log was only
     replaced when a snapshot contained all of it.
