@@ -103,7 +103,7 @@ def format_mark(instrument: Instrument, mark: int) -> str:
 
 
 def format_entry_price(instrument: Instrument, cost: int, cost_decimals: int, lots: int) -> str:
-    """The average entry price, truncated to a mark price's decimals; 0 for no lots.
+    """The average entry price, truncated to a mark price's decimals; 0 if it is negative or there are no lots.
 
     ``cost`` is the total cost of the lots, in units of 10^-``cost_decimals``.
     """

@@ -39,7 +39,7 @@ from matchengine.exchange.types import (
     Side,
 )
 
-#: Price levels or orders fetched per call.  Queries are paged because no other thread runs during a kernel call.
+#: Price levels or orders fetched per call.  No other thread runs while the kernel reads a page, so pages are limited.
 _PAGE: Final = 8192
 
 #: Exclusive upper bounds of account numbers and client order ids.
@@ -189,9 +189,9 @@ class EngineQueries:
     def book_sequence(self, instrument: int) -> int:
         """The last sequence number that an instrument has given to a report.
 
-        From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections, which
-        only their sender gets, have no number.  Reports of movements and busts, and those that the clearing house
-        writes itself, are numbered only for their account.
+        From level 1 on, reports are numbered without gaps, for each instrument and for each account.  Rejections have
+        no number.  Reports of movements and busts, and those that the clearing house writes itself, are numbered only
+        for their account.
         """
         return self._books.book_sequence(self._known(instrument))
 
@@ -212,13 +212,13 @@ class EngineQueries:
         return self._books.price_steps(self._known(instrument))
 
     def day_statistics(self, instrument: int) -> DaySummary:
-        """The open, high, low and volume of the current trading day."""
+        """The open, high, low and volume of the trading day; see :class:`~.queries.DaySummary`."""
         return self._books.day_statistics(self._known(instrument), self._time)
 
     # --- queries about orders and accounts ---------------------------------------------------
 
     def order(self, account: int, cl_ord_id: int) -> OpenOrder | None:
-        """The account's open order with this id, or None."""
+        """The account's open order with this client order id, or None."""
         if not (0 <= account < _ACCOUNTS and 0 <= cl_ord_id < _IDS):
             return None
         return self.order_by_id(self._orders.order_id(account, cl_ord_id))
@@ -232,7 +232,7 @@ class EngineQueries:
         return self._orders.order_count(account) if 0 <= account < _ACCOUNTS else 0
 
     def open_orders(self, account: int, after: int = 0, most: int | None = None) -> list[OpenOrder]:
-        """The account's open orders with ids above ``after``, oldest first, and at most ``most`` of them."""
+        """The account's open orders with order ids above ``after``, oldest first, and at most ``most`` of them."""
         ids = [each for each in self._orders.order_ids(account) if each > after] if 0 <= account < _ACCOUNTS else []
         # Ids rise, so the lowest one is the oldest order.
         oldest = sorted(ids) if most is None else nsmallest(most, ids)
@@ -261,7 +261,7 @@ class EngineQueries:
         return self._books.account_count()
 
     def account_sequence(self, account: int) -> int:
-        """The sequence number of the account's last report; 0 if it has had none."""
+        """The sequence number of the account's last numbered report; 0 if it has had none."""
         return self._books.account_sequence(account) if 0 <= account < _ACCOUNTS else 0
 
     def limit(self, account: int, limit: Limit) -> int:

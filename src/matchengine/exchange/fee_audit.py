@@ -18,7 +18,7 @@ from matchengine.exchange.full_reports import FullReport, Liquidity, SettlementP
 from matchengine.exchange.money_audit import ImbalanceError
 from matchengine.exchange.types import WHOLE_RATE, CommandType, ExecType, Rule
 
-#: The kinds of batches that can change an instrument's number, its maximum fee rate, or the asset of its fees.
+#: The kinds of batches that define a spot instrument or set its assets, which include its fee settings.
 _DEFINITIONS: Final = (layout.KIND_INSTRUMENT, layout.KIND_INSTRUMENT_ASSETS, layout.KIND_SPOT_LISTING)
 _RATE_SETTINGS: Final = {
     *((CommandType.SET_LIMIT, limit) for limit in OWN_RATES),

@@ -2,7 +2,7 @@
 
 docs/specifications/layout.md describes the bytes.  A record begins with an ordinary report and :data:`HEAD`.  Optional
 parts follow in the order of their bits in ``parts``, except that the fee rounding and the futures part come last.  The
-books write most full reports, but the treasury and the clearing house write their own.
+books write most full reports, but the engine, the treasury and the clearing house write their own.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ _MONEY_BYTES: Final = [
 
 
 class ReportType(StrEnum):
-    """The ``exec_type`` of a report in the protocol: the codes of :class:`~.types.ExecType`, as strings."""
+    """A report's ``exec_type`` in the protocol: the :class:`~.types.ExecType` codes and ORDER_STATUS, as strings."""
 
     NEW = chr(ExecType.NEW)
     CANCELED = chr(ExecType.CANCELED)
@@ -126,7 +126,10 @@ class Liquidity(IntEnum):
 
 
 class BalancePart(msgspec.Struct, frozen=True, gc=False):
-    """The account's balance of an asset after the report.  For an order, this is the asset that it pays with."""
+    """The account's balance of an asset after the report.
+
+    For an order, this is the asset that it pays with.  For a bust, it is the asset that the fill had received.
+    """
 
     asset: int
     free: int

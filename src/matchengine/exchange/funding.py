@@ -5,8 +5,8 @@ deduplicate them for ever.  A request with the number 0 takes the next number, s
 
 Rules of this file.  Only the request with a source's next number is executed, except that a post or a void carries the
 number of its withdrawal.  A refusal also consumes the number, so a request that failed once cannot succeed on a retry.
-Only a request that is out of sequence, or whose source is one too many, consumes no number.  Outcomes are remembered
-only for the most recent requests.  A withdrawal never times out, because the bank may already have paid.
+A post, a void, and a request that is out of sequence or whose source is one too many consume no number.  Outcomes are
+remembered only for the most recent requests.  A withdrawal never times out, because the bank may already have paid.
 
 An all-or-nothing group of requests is checked as a whole before any money moves.  It consumes all of its numbers, or
 none if any is out of sequence or has a source that is one too many.
@@ -71,7 +71,7 @@ def _key(request: FundingRequest) -> _Key:
 
 
 def max_sources(level: int) -> int:
-    """How many sources an exchange can have at a feature level."""
+    """The limit on sources at a feature level.  From ``MORE_SOURCES`` on, ``AUTO_SOURCE`` can be added beyond it."""
     return MAX_SOURCES if level >= MORE_SOURCES else MAX_EARLIER_SOURCES
 
 
