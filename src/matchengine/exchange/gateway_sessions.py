@@ -1,11 +1,10 @@
 """Replicated state of the sessions between gateways and their clients, so that another gateway can take one over.
 
 Rules of this file.  A gateway claims a session, which gives the session a new epoch.  The epoch is a fencing token:
-a change can store sequence numbers only if it carries the current epoch, so two gateways never act for one client.
-Epochs are never reused, so a stale gateway cannot continue a session that was removed and claimed again.  A change
-inside a batch of orders lists the orders that belong to it.  They are executed if and only if the change is accepted,
-so the stored sequence numbers always show exactly which messages were executed.  The exchange does not interpret these
-numbers.
+a change can store sequence numbers only if it carries the current epoch.  Epochs are never reused, so a stale gateway
+cannot continue a session that was removed and claimed again.  A change inside a batch of orders lists the orders that
+belong to it.  They are executed if and only if the change is accepted, so orders and their sequence numbers take effect
+together.  The exchange does not interpret these numbers.
 """
 
 from __future__ import annotations
@@ -32,8 +31,8 @@ MAX_NAME_BYTES: Final = 64
 
 #: The short form of a :class:`GatewaySession`: ``epoch``, ``next_in``, ``next_out``, ``answered`` and ``reported``.
 _SESSION: Final = Struct("<5Q")
-#: The long form of a session, with ``began`` and ``cluster``.  If both are 0, the short form above is used, so that
-#: such a session has the same bytes at all levels.
+#: The long form of a session, with ``began`` and ``cluster``.  If both are 0, changes and snapshots use the short
+#: form, so that their bytes are the same at all levels.  An answer uses the long form if any of its sessions needs it.
 _DATED_SESSION: Final = Struct("<7Q")
 #: Added to the action of a change whose session is in the long form.
 _DATED: Final = 0x80
@@ -62,7 +61,8 @@ class GatewaySession(NamedTuple):
 
     #: The epoch of the session's latest claim, from a counter that all sessions share.
     epoch: int = 0
-    #: The sequence number of the client's first message that is not in the log.
+    #: The sequence number of the client's first message that is not in the log.  The FIX gateway stores 2^63 - 1 here
+    #: to require a reset of the numbers.
     next_in: int = 0
     #: The gateway has sent no message with this number or a higher one.
     next_out: int = 0

@@ -2,8 +2,9 @@
 
 Rules of this file.  The grants are replicated, so every node refuses the same commands, starting at the log entry of a
 revocation.  A trader is identified by its session's client name; with certificates, that name begins with the identity
-that opened the session (``docs/guides/security.md``).  Clients that are not traders may act for every account.  If a
-gateway sends a command for a trader, both must have access to the account, so naming a trader never widens access.
+that opened the session (``docs/guides/security.md``).  Clients that are not traders may act for every account.  From
+level 7 on, a gateway can name the trader for whom it sends a command.  Both must then have access to the account, so
+naming a trader never widens access.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ _SHARE: Final = Struct("<HB")
 #: A regular expression for one share.  Group 1 is the number of records, and group 2 the name with its length byte.  It
 #: is compiled on first use, because that takes milliseconds.
 _ANY_SHARE: Final = b"(?s)(..)(%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
-#: Size limit of the cache of (trader, account) pairs that are known to be granted.
+#: The cache of granted (trader, account) pairs is cleared once it has grown beyond this size.
 _MAX_REMEMBERED: Final = 65_536
 #: The first bytes of a KIND_TRADERS batch, which a gateway sends for traders: version, kind and the reserved bytes.
 _FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))

@@ -96,7 +96,7 @@ def parse_definition(body: bytes, number: int) -> Instrument | None:
         return None
     if not 1 <= len(symbol) <= MAX_SYMBOL_BYTES:
         return None
-    # Printable ASCII without spaces, so that a symbol is the same text in every log, URL and FIX message.
+    # Printable ASCII without spaces, so that logs and FIX messages can carry a symbol as it is.
     if min(symbol) < _FIRST_SYMBOL_CHARACTER or max(symbol) > _LAST_SYMBOL_CHARACTER:
         return None
     return Instrument(number, symbol.decode("ascii"), price_decimals, quantity_decimals, tick_size, lot_size)

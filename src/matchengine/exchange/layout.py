@@ -101,7 +101,8 @@ REPORT: Final = Struct("<BBBBIIIQQQQqqqqq")
 #: slot, but does not count in the positions of commands.  From level 2 on, ``partner`` is the ``cl_ord_id`` of the
 #: other OCO leg.  Before a CANCEL_ALL, the expire time is the delay of the cancel.  ``trail`` is 0, or the unit of a
 #: trailing distance that replaces the stop price (:class:`~matchengine.exchange.types.Trail`).  ``peg`` is 0, or the
-#: order's reference price (:class:`~matchengine.exchange.types.Peg`); the peg offset is in ticks.
+#: order's reference price (:class:`~matchengine.exchange.types.Peg`); the peg offset is in ticks.  From level 7 on, a
+#: record with only a stop price can precede a REPLACE.
 TERMS: Final = Struct("<BBBxiqqqqQ")
 #: The offset of the byte that :data:`TERMS` skips.  From level 7 on, it holds the
 #: :class:`~matchengine.exchange.types.AttributeFlag` bits.
@@ -127,8 +128,8 @@ FUTURES_MARK: Final = ord("F")
 #:
 #: One change of a book.  For ADDED and DELETED, ``quantity`` is the order's displayed quantity; an added order joins
 #: the back of its price's queue.  For REDUCED and TRADED, it is the quantity removed, and the order leaves the book
-#: when none is left.  ``side`` is the side of the resting order.  CROSSED and UNSEEN report trades that name no order,
-#: and do not change the displayed book.
+#: when none is left.  ``side`` is the side of the resting order, and always BUY for CROSSED.  CROSSED and UNSEEN
+#: report trades that name no order, and do not change the displayed book.
 BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 
 #: trade_id, price, quantity, index, exchange time (ns), the taker's side (0 in an auction)
@@ -136,7 +137,7 @@ BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 #: A public trade, as the trade feed publishes it.  It identifies no order and no account.
 TRADE: Final = Struct("<QqqQqB7x")
 
-#: Largest batch that fits a log entry beside its session envelope.
+#: The size limit of a batch.  It leaves room for the session envelope in a log entry of 60 KiB.
 MAX_BATCH_BYTES: Final = 60 * 1024 - 64
 MAX_COMMANDS: Final = (MAX_BATCH_BYTES - BATCH_HEADER.size) // COMMAND.size
 
