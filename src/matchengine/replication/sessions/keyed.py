@@ -121,7 +121,8 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class SharedAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The answer to a command with several requests.  It is stored whole, and split only if a request is retried.
 
-    ``made_ns`` is the time of the latest request.  The lists are columns of the command's :class:`RequestTable`.
+    ``made_ns`` is the time of the latest request.  The lists are columns of the command's :class:`RequestTable`,
+    without the requests that were not executed.
     """
 
     names: list[KeyName]
@@ -145,8 +146,8 @@ class _Span(NamedTuple):
 class FirstAnswers:
     """The deduplication cache: the first answer for each idempotency key.
 
-    ``forgotten_ns`` is the latest request time among the evicted keys.  Only the commands of a ``divisible`` machine
-    can have several requests.
+    ``forgotten_ns`` is the latest request time among the evicted keys, unless :meth:`turn_back` has lowered it.  Only
+    the commands of a ``divisible`` machine can have several requests.
 
     An answer's position is a prefix sum: the number of bytes that were added before it.  Positions differ from node to
     node.  They let a new leader total the size of the recent keys without visiting each key.

@@ -115,7 +115,7 @@ class SessionMachine:
         wrapped: object = None,
         context: ProgramContext | None = None,
     ) -> None:
-        """Wrap ``inner``.  Only tests set ``limits``, because each level's limits are replicated behaviour.
+        """Wrap ``inner``.  Only tests and the simulator set ``limits``, because they are replicated behaviour.
 
         If ``inner`` is only an observer that forwards all commands unchanged, ``wrapped`` is the machine behind it.
         """
@@ -144,7 +144,8 @@ class SessionMachine:
         self.levels = Levels()
         #: The highest levels that this version can execute.
         self.newest_levels = newest_levels(inner)
-        #: The answers of the commands executed so far in the latest entry.  Replicas compare them to detect divergence.
+        #: The answers of the commands executed so far in the latest entry, in the form that replicas compare to detect
+        #: divergence.
         self.results: list[Answer] = []
         self._identity = 0
         #: Called when an entry or a snapshot sets the cluster's identity, on the thread that applies or restores it.
@@ -181,7 +182,7 @@ class SessionMachine:
         return f"{self._identity:016x}" if self._identity else ""
 
     def has_idle_sessions(self, idle_ns: int, now_ns: int) -> bool:
-        """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``, so that an EXPIRE entry is due."""
+        """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``; for expiry at library level 0."""
         return self._table.has_idle(idle_ns, now_ns)
 
     def standing(self, session_id: int) -> SessionStatus:
@@ -246,7 +247,7 @@ class SessionMachine:
 
     @property
     def forgotten_ns(self) -> int:
-        """The latest request time among the evicted idempotency keys; 0 if none was evicted."""
+        """The latest request time among the evicted idempotency keys, or 0 if none; a repair of time may lower it."""
         return self._first_answers.forgotten_ns
 
     def with_keys_in_use(self, table: RequestTable) -> RequestTable:
@@ -312,7 +313,7 @@ class SessionMachine:
     def begin(self, entry: Entry) -> Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Interruptible`.
 
-        A command takes several steps if the inner machine supports that, and so does an entry with many commands.
+        A command may take several steps if the inner machine supports that, and so may an entry with several commands.
         """
         self.results = []
         begun = self._begin(entry)
@@ -344,7 +345,10 @@ class SessionMachine:
         return self.context.run(bytes_to_copy, self.inner)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace table and inner state; raises ValueError for anything but a session snapshot."""
+        """Replace table and inner state; raises ValueError for anything but a session snapshot.
+
+        Raises NewerVersionError if this version cannot execute the snapshot's feature levels.
+        """
         reader = SessionSnapshotReader(chunks)
         self._require_executable(reader.levels, "snapshot")
         table, levels = self._new_table(reader.levels.library), reader.levels
@@ -623,7 +627,7 @@ def _name_of(raw_name: bytes) -> str | None:
 
 
 def _bounded(table: BoundedTable, kind: int, number: int, payload: bytes, index: int) -> Answer:
-    """The answer to an entry of a kind that exists from library level 1 on."""
+    """Execute an EXPIRE_SESSIONS or END_SESSIONS entry and return its answer; MALFORMED for any other kind."""
     if kind == EnvelopeKind.EXPIRE_SESSIONS and len(payload) % LAST_ENTRY.size == 0:
         idle = starmap(LastEntry, LAST_ENTRY.iter_unpack(payload))
         return encode_answer(SessionStatus.OK, table.expire_sessions(idle, index))
