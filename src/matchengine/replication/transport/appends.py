@@ -68,7 +68,7 @@ class Appender:
         return not (self._unsent or self._sent)
 
     def send(self, pending: Pending) -> None:
-        """Queue a request for AppendEntries."""
+        """Queue an AppendEntries request, or report it as unanswered if the queue is full or closed."""
         if len(self._unsent) + len(self._sent) >= MAX_WAITING or self._task.done():
             self._loop.call_soon(pending.unanswered)
             return

@@ -1,4 +1,4 @@
-"""Tags each call with its cluster's id, so that a node of another cluster at the same address refuses it.
+"""Tags calls with their cluster's id, so that a node of another cluster at the same address refuses them.
 
 The id travels in gRPC metadata, which HashiCorp's nodes and older versions ignore.  Calls without an id are served.
 """
@@ -77,5 +77,5 @@ def not_of_cluster(node_id: str, own: str, meant: str) -> str:
 
 
 async def _refuse(text: str, _requests: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:
-    # UNAVAILABLE makes every caller try another node, as if this one were down.
+    # UNAVAILABLE makes a client try another node, as if this one were down.
     await context.abort(grpc.StatusCode.UNAVAILABLE, text, failure_metadata(FailureReason.WRONG_CLUSTER))

@@ -1,7 +1,7 @@
 """Detects and replaces a silently dead connection, as behind a proxy that acknowledges bytes but forwards none.
 
 Rules of this file.  A connection is replaced only if it stays silent while the node responds on a new one, so a slow
-node keeps its connections.  Reads in flight stay on the old connection, except that calls inside ``until_replaced`` are
+node keeps its connections.  Calls in flight stay on the old connection, except that those inside ``until_replaced`` are
 interrupted.  A client dials a second connection only while the first is silent, and backs off exponentially if that
 does not help.  Probes are RPCs rather than HTTP/2 pings, because nodes disconnect clients that ping often.
 """
@@ -89,7 +89,7 @@ class ConnectionCheck:
             await asyncio.sleep(rest_s * random.uniform(0.5, 1))
 
     async def _check(self) -> bool:
-        """Return whether the node has answered on either connection."""
+        """Return whether the node has answered on either connection; False if the old connection's probe fails."""
         self._is_doubted = False
         self._has_served = False
         probe = asyncio.create_task(_is_answered(self._channel.newest))
@@ -104,7 +104,7 @@ class ConnectionCheck:
     async def _dial_beside(self, old_probe: asyncio.Task[bool]) -> bool:
         """Probe a new connection, and switch to it if it answers while the old one stays silent.
 
-        Returns whether the node has answered on either connection.
+        Returns whether the node has answered on either connection; False if ``old_probe`` fails.
         """
         spare = self._channel.make()
         new_probe = asyncio.create_task(_is_answered(spare))
@@ -133,7 +133,7 @@ class ConnectionCheck:
 
 
 async def _is_answered(channel: grpc.aio.Channel) -> bool:
-    """Wait for the node's response, which may be a refusal; False if the connection fails first."""
+    """Wait for the node's response, which may be a refusal; False for UNAVAILABLE, as when the connection fails."""
     try:
         await ClusterStub(channel).Status(StatusRequest())
     except grpc.aio.AioRpcError as error:

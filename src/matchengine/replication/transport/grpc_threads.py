@@ -4,8 +4,8 @@ All channels and servers of ``grpc.aio`` in a process share one thread, the poll
 After a fork, gRPC starts its other threads again in the child, but not the poller.
 
 Rules of this file.  The program owns gRPC's settings, so none is changed here.  No fork hook is installed until this
-package creates its first channel or server.  Any operation that would wait for a poller that cannot run raises
-RefusedError instead.
+package creates its first channel or server.  If the poller cannot run, :func:`guarded` and
+:func:`require_grpc_threads` raise RefusedError, so that their callers do not hang.
 
 gRPC has no public way to find, stop or restart the poller.  So three functions go beyond public interfaces, and each
 says why: ``_protect_poller_stack``, ``_refuse_new_endpoints`` and ``_has_lost_poller``.
@@ -44,7 +44,7 @@ class _Endpoints:
         self.alive = weakref.WeakSet[object]()
         #: The endpoints that were alive when this process was forked.
         self._inherited: list[object] = []
-        #: Whether a channel was closed since ``_prepare_fork`` last collected garbage.
+        #: Whether a channel or server was closed since ``_prepare_fork`` last collected garbage.
         self.may_have_garbage = False
         #: Whether the poller may have started since the last fork.
         self._is_poller_new = False

@@ -37,7 +37,7 @@ class PeerCall:
     def __init__(self, sender: str, sender_address: str) -> None:
         self._sender = sender
         self._sender_address = sender_address
-        #: The response, or the text of a failure; cancelled when the peer has disconnected.
+        #: The response, or the text of a failure; cancelled if the call ends first, as when the peer disconnects.
         self.outcome: asyncio.Future[Response | str] = asyncio.get_running_loop().create_future()
 
     @property
