@@ -55,7 +55,7 @@ class Accounts:
     """The sequence numbers, limits, positions and cancel timers of all accounts, by account number."""
 
     def __init__(self) -> None:
-        #: The sequence number of each account's last report.  The accounts are in order of admission.
+        #: The sequence number of each account's last numbered report.  The accounts are in order of admission.
         self.sequences: dict[int, int] = {}
         #: The accounts that were admitted beyond MAX_ACCOUNTS.
         self.excess: set[int] = set()
@@ -135,7 +135,7 @@ class Accounts:
         return group > 0 and group == self.limit(other, Limit.GROUP)
 
     def count_message(self, account: int, time: int) -> Reason:
-        """Count a new order or an amendment against the rate limit; TOO_FAST if this second's quota is used up."""
+        """Count a new order or a REPLACE against the rate limit; TOO_FAST if this second's quota is used up."""
         if not self.limit(account, Limit.MAX_RATE):
             return NO_REASON
         if self.has_used_up_rate(account, time):
@@ -148,7 +148,7 @@ class Accounts:
         return NO_REASON
 
     def has_used_up_rate(self, account: int, time: int) -> bool:
-        """Whether the account has used up this second's quota of new orders and amendments."""
+        """Whether the account has used up this second's quota of new orders and REPLACE commands."""
         is_this_second = self.limit(account, Limit.SECOND) == time // _SECOND_NS
         return is_this_second and 0 < self.limit(account, Limit.MAX_RATE) <= self.limit(account, Limit.RATE)
 

@@ -85,7 +85,7 @@ def allowances(state: State, book: OrderBook, price: int) -> list[Allowance]:
 
 
 class _Curve:
-    """One side's cumulative demand or supply curve: the quantity that would trade at each price."""
+    """One side's cumulative demand or supply curve: the quantity that is willing to trade at each price."""
 
     def __init__(self, side: int) -> None:
         self._side = side

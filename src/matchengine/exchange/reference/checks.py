@@ -90,7 +90,10 @@ class Checks:
         self.shortfall = Shortfall()
 
     def gateway(self, command: DecodedCommand) -> Reason:
-        """The rejection reason that a gateway or an access check has put in the command's ``invalid`` field, if any."""
+        """The rejection reason that a gateway or an access check has put in the command's ``invalid`` field, if any.
+
+        A value that is not allowed in that field gives UNKNOWN_COMMAND.
+        """
         if not command.invalid:
             return NO_REASON
         if command.invalid == Reason.ACCOUNT_NOT_GRANTED and self._state.level >= levels.GRANTS:
@@ -395,7 +398,10 @@ class Checks:
     # --- amendments ------------------------------------------------------------------------
 
     def only_reduces(self, command: DecodedCommand, order: Order) -> bool:
-        """Whether a REPLACE is a pure reduction: less quantity, the same prices, and time priority kept."""
+        """Whether a REPLACE is a pure reduction: less quantity, the same prices, and time priority kept.
+
+        Always False below the level LENIENT_CHANGES.
+        """
         if self._state.level < levels.LENIENT_CHANGES or command.flags & OrderFlag.LOSE_PLACE:
             return False
         keeps_prices = command.new_price(order) == order.price and not command.attributes
@@ -517,7 +523,7 @@ class Checks:
     # --- conditions ------------------------------------------------------------------------
 
     def conditions(self, command: DecodedCommand, given: Conditions) -> Reason:
-        """The checks of a conditional command that run before any order is looked up or cancelled."""
+        """The checks of a conditional command that run before it enters, amends or cancels an order."""
         if not _has_right_conditions(command, given):
             return Reason.TERMS_NOT_ALLOWED
         reason = self._open_orders(command, given) if given.has_limits else NO_REASON
@@ -711,7 +717,10 @@ def _has_right_conditions(command: DecodedCommand, given: Conditions) -> bool:
 
 
 def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: OrderBook) -> Reason:
-    """Check a new stop order against the last price and the price of its other OCO leg."""
+    """Check a new stop order against the last price and the price of its other OCO leg.
+
+    That leg's price, with this order's quantity, must also meet the instrument's limits.
+    """
     given = command.attributes or NO_ATTRIBUTES
     stop = command.activation if given.trail else given.stop_price
     limit = conditions.other_leg_price

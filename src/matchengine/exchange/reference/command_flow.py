@@ -90,7 +90,7 @@ class CommandFlow:
         return ()
 
     def _pass_time(self) -> Iterator[None]:
-        """Expire orders, then fire the accounts' cancel timers, then begin the phases that are due."""
+        """Expire orders, then fire the accounts' cancel timers, then begin phases and end days, as they are due."""
         state = self._state
         while order := state.expiries.first():
             if order.expire_time > state.time:
@@ -252,7 +252,7 @@ class CommandFlow:
     def _limit_in_time(self, command: DecodedCommand, book: OrderBook, order: Order) -> None:
         """Apply a new order's time in force.
 
-        Only limit orders get ``is_for_auction``: a market order that waits always joins the next auction.
+        Only limit orders get ``is_for_auction``: a market order waits for whichever auction comes next.
         """
         level = self._state.level
         time_in_force = command.time_in_force
@@ -298,7 +298,10 @@ class CommandFlow:
         return NO_REASON
 
     def _less_fee(self, book: OrderBook, order: Order, budget: int, best: int) -> int:
-        """The budget of a buy by amount, less the fee if the account can pay the amount but not the fee on top."""
+        """The budget of a buy by amount, less the fee if the account can pay the amount but not the fee on top.
+
+        The budget is unchanged below the level PAYABLE_ORDERS, or if the account could not pay for one lot at ``best``.
+        """
         state = self._state
         assets = book.assets
         if state.level < levels.PAYABLE_ORDERS or not assets:
@@ -341,7 +344,10 @@ class CommandFlow:
         yield from self._take(command, book, order)
 
     def _take(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
-        """Match an order, then rest or cancel its remainder.  A post-only order skips matching altogether."""
+        """Match an order, then rest or cancel its remainder.
+
+        Post-only orders, untriggered stops and hidden orders that have no current price skip matching.
+        """
         limit = book.taking_price(order)
         lacks_peg_price = order.peg and not limit
         must_wait = order.stop or lacks_peg_price or command.is_post_only
@@ -469,10 +475,9 @@ class CommandFlow:
     def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Give an order the self-trade prevention and the post-only flag of a REPLACE.
 
-        A REPLACE normally overwrites both settings.  If it has KEEP_PRICE, or the order is an untriggered stop, the
-        order keeps any setting that the REPLACE leaves unset.  There are two exceptions: SET_CHOICES always overwrites
-        both settings, and from the level AMENDED_PREVENTION on, a floating peg's self-trade prevention is always
-        overwritten.
+        A REPLACE normally overwrites both settings in the order's ``flags``.  If it has KEEP_PRICE, or the order is an
+        untriggered stop, the flags keep any setting that the REPLACE leaves unset.  There are two exceptions:
+        SET_CHOICES always overwrites both settings, and a floating peg's self-trade prevention is always overwritten.
         """
         level = self._state.level
         sets_all = command.has_replace_flag(ReplaceFlag.SET_CHOICES, level)
