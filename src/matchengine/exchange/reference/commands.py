@@ -65,7 +65,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def has_limit(self) -> bool:
-        """Whether the order has a limit price."""
+        """Whether the order type is LIMIT or STOP_LIMIT."""
         return self.ord_type in _LIMITS
 
     @property
@@ -75,7 +75,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
     @property
     def can_rest(self) -> bool:
-        """Whether an unfilled remainder rests in the book."""
+        """Whether the order type and the time in force let an unfilled remainder rest at a price."""
         return self.has_limit and self.time_in_force not in IMMEDIATE
 
     @property
@@ -136,7 +136,10 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         return self.attributes.stop_price if self.attributes else order.stop
 
     def has_replace_flag(self, flag: ReplaceFlag, level: int) -> bool:
-        """Whether this is a REPLACE with ``flag`` set.  A REPLACE has no order type, so that field holds such flags."""
+        """Whether this is a REPLACE with ``flag`` set; always False below the level KEPT_CHOICES.
+
+        A REPLACE has no order type, so that field holds such flags.
+        """
         if self.type != CommandType.REPLACE or level < levels.KEPT_CHOICES:
             return False
         return self.ord_type & flag == flag

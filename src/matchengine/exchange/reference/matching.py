@@ -126,7 +126,10 @@ class Matching:
         self._state.set_leaves(order, leaves)
 
     def lower_oco_leg(self, order: Order) -> None:
-        """After an order was reduced without a trade, reduce its other OCO leg to at most the same quantity."""
+        """After an order was reduced without a trade, reduce its other OCO leg to at most the same quantity.
+
+        Does nothing below the level MATCHED_LEGS.
+        """
         leg = self._state.orders.get(order.oco_leg)
         if not leg or self._state.level < levels.MATCHED_LEGS:
             return
@@ -280,7 +283,10 @@ class Matching:
         return affordable(book.assets, book.rules[Rule.TAKER_FEE], share)
 
     def highest_price(self, order: Order) -> int:
-        """The highest price at which an order is within the maximum notionals of its instrument and its account."""
+        """The highest price at which an order is within the maximum notionals of its instrument and its account.
+
+        Returns MAX_INT64 if neither applies, and below the level MARKET_NOTIONAL.
+        """
         if self._state.level < levels.MARKET_NOTIONAL:
             return MAX_INT64
         most = self._state.max_notional(order)
@@ -379,7 +385,10 @@ class Matching:
         return (yield from self._can_pay(book, taker))
 
     def _can_pay(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
-        """Whether a market buy can pay for its minimum quantity.  The caller has checked that enough is on offer."""
+        """Whether a market buy can pay for its minimum quantity.  The caller has checked that enough is on offer.
+
+        Always True below the level PAYABLE_ORDERS, where :meth:`_highest_payable_price` bounds the order instead.
+        """
         left = self._state.buying_power(taker)
         if left is None or self._state.level < levels.PAYABLE_ORDERS:
             return True
@@ -593,7 +602,7 @@ def _is_top(book: OrderBook, order: Order) -> bool:
 
 
 def _note_top(book: OrderBook, order: Order) -> None:
-    """Make an order the top order if it improves the best price; a top order that is requeued loses the status."""
+    """Make an order the top order if it improves the best price; otherwise it loses that status, if it had it."""
     displayed = book.sides[order.side].displayed
     is_better = not displayed or order.key < displayed.first_key()
     if is_better:
