@@ -92,7 +92,7 @@ class OrderBook:
         self.sides = {BUY: BookSide(), SELL: BookSide()}
         #: The open orders that end with the trading day, by their ids.
         self.day_orders: dict[int, Order] = {}
-        #: The sequence number of the instrument's last report.
+        #: The sequence number of the instrument's last numbered report.
         self.sequence = 0
         #: The price of the last trade.
         self.last_price = 0
@@ -177,7 +177,7 @@ class OrderBook:
         return chain(asks.stops, bids.stops, bids.inactive, asks.inactive)
 
     def for_close(self) -> Iterator[Order]:
-        """The orders that wait for the closing auction."""
+        """The limit orders that wait outside the book for the closing auction."""
         for side in self.sides.values():
             yield from side.hidden.get((FOR_CLOSE, 0), ())
 
@@ -221,7 +221,10 @@ class OrderBook:
         return self.allowed(order, self.pegged(order.side, order.peg, order.peg_offset))
 
     def peg_prices(self, side: int, level: int) -> PegPrices:
-        """The current prices of a side's floating pegs, capped so that they do not cross the displayed orders."""
+        """The current prices of a side's floating pegs, capped so that they do not cross the displayed orders.
+
+        From the level TWO_SIDED_BANDS on, a bid is also capped at the top of the band, and an ask at its bottom.
+        """
         found: PegPrices = []
         for (peg, offset), queues in self.sides[side].hidden.items():
             price = self.pegged(side, peg, offset)
@@ -308,7 +311,10 @@ class OrderBook:
             self.rules.plan_day(time, has_day_orders=bool(self.day_orders))
 
     def statistics(self, time: int, level: int) -> DaySummary:
-        """The statistics of the trading day.  Without a closing time or calendar, that is the UTC day of ``time``."""
+        """The statistics of the trading day.
+
+        Without a closing time or calendar, or below the level TRADING_DAYS, that is the UTC day of ``time``.
+        """
         if self._day == time // A_DAY or self._has_sessions(level):
             return self._statistics
         return NO_TRADES

@@ -100,15 +100,16 @@ class Order(msgspec.Struct, gc=False):
     peg: int = 0
     peg_offset: int = 0
 
-    # The remaining fields are for full reports.  Only two rules read them: a REPLACE may inherit ``flags``, and the
-    # limits on open stops and OCO pairs count orders by ``ord_type`` and ``attributes``.
+    # The remaining fields are for full reports.  In this package, only two rules read them: a REPLACE may inherit
+    # ``flags``, and the limits on open stops and OCO pairs count orders by ``ord_type`` and ``attributes``.
     quantity: int = 0
     entry_time: int = 0
     update_time: int = 0
     ord_type: int = OrdType.LIMIT
     time_in_force: int = TimeInForce.GTC
     flags: int = 0
-    #: The total notional of the fills, in ticks times lots; None if the order was loaded from a snapshot without it.
+    #: The total notional of the fills, in ticks times lots.  None if the order had fills when it was loaded from a
+    #: snapshot below the level RECORDED_ORDERS, or when that level began.
     notional: int | None = 0
     attributes: Attributes | None = None
 

@@ -88,7 +88,7 @@ class Phases:
             rules[Rule.DUE] = close
 
     def end_day(self, book: OrderBook) -> Iterator[None]:
-        """Expire the day orders, and reset the statistics.  A closed instrument keeps its statistics until it opens."""
+        """Expire the day orders, and reset the statistics unless the instrument is closed."""
         state = self._state
         for order in (yield from by_rank(book.day_orders.values())):
             # An order may have ended already, together with its OCO leg.
@@ -100,7 +100,7 @@ class Phases:
         book.plan_day(state.time, state.level)
 
     def _uncross(self, book: OrderBook) -> Iterator[None]:
-        """Uncross the book: all crossing orders trade at the auction price, in price-time priority."""
+        """Uncross the book at the auction price: market orders trade first, then limits in price-time priority."""
         result = yield from auction_result(self._state, book)
         if self._state.level >= levels.PAYABLE_ORDERS:
             yield from self._cut_to_allowances(book, result)

@@ -98,7 +98,7 @@ class Reports:
         self._full_reports: list[bytes] = []
         self._updates: list[bytes] = []
         self._phases: list[tuple[int, int]] = []
-        #: For each instrument that this batch has reported on, its sequence number before the batch.
+        #: If the batch is recorded, the sequence number before the batch of each instrument with a numbered report.
         self._sequences: dict[int, int] = {}
 
     def end_notices(self) -> None:
@@ -281,7 +281,7 @@ class Reports:
     def _number(self, instrument: int, account: int) -> int:
         """Advance the instrument's and the account's sequence numbers, and return the account's.
 
-        Rejections are not numbered, so they do not call this.
+        Rejections are not numbered, so they do not call this.  Below the level SEQUENCES, this only returns 0.
         """
         state = self._state
         if state.level < levels.SEQUENCES:
