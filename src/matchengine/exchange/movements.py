@@ -54,8 +54,9 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
 def movements(report: FullReport) -> list[Movement]:
     """The rows of a report, in their order; most reports have none.
 
-    In an instrument with assets, a fill or a bust report has a row for the amount paid, a row for the amount received,
-    and a row for the fee unless that is 0.  A report of the type MOVEMENT has one row, unless it is a futures event.
+    If a trade was settled in assets, each of its fill and bust reports has a row for the amount paid, a row for the
+    amount received, and a row for the fee unless that is 0.  A report of the type MOVEMENT has one row, unless it is a
+    futures event.
     """
     if report.balance is not None and report.settlement is not None:
         return _settled(report, report.balance, report.settlement)

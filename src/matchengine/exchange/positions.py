@@ -42,7 +42,7 @@ def booked(
 def unbooked(
     old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int, base_fee: int
 ) -> Position:
-    """The position with a fill removed; unchanged if a quantity, a notional or ``fees`` would become negative."""
+    """The position with a fill removed; unchanged if a quantity, a notional or ``exact_fees`` would become negative."""
     new = booked(old, side, -lots, -notional, -exact_fee, -quote_fee, -base_fee)
     return new if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.exact_fees) >= 0 else old
 

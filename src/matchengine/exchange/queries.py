@@ -15,8 +15,8 @@ Level: TypeAlias = tuple[int, int, int]
 class OpenOrder(msgspec.Struct, frozen=True, gc=False):
     """An open order; ``side`` is a :class:`~matchengine.exchange.types.Side`.
 
-    ``stop_price`` is 0 unless the order is an untriggered stop, and ``price`` is 0 for a stop market order.  For a
-    floating peg, ``peg`` is its :class:`~.types.Peg`, and ``price`` is the order's own limit, or 0.
+    ``stop_price`` is 0 unless the order is an untriggered stop, and ``price`` is 0 for a market or stop market order.
+    For a floating peg, ``peg`` is its :class:`~.types.Peg`, and ``price`` is the order's own limit, or 0.
 
     A DAY order's ``expire_time`` is the end of the trading day, if that is known.  ``trail`` is the distance of a
     trailing stop: ticks if positive, hundredths of a percent if negative.  ``activation_price`` is 0 once the stop has
@@ -61,7 +61,8 @@ class AuctionResult(msgspec.Struct, frozen=True, gc=False):
 class DaySummary(msgspec.Struct, frozen=True, gc=False):
     """The open, high and low prices and the volume of the current trading day.
 
-    All are 0 without a trade.  From level 7 on, a closed instrument keeps those of its last trading day.
+    All are 0 without a trade.  From level 7 on, an instrument with a closing time or a calendar keeps those of its last
+    trading day while it is closed.
     """
 
     open: int
@@ -88,8 +89,8 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_position: int
     quote_fees: int = 0
     fee_rounding: int = 0
-    #: Like ``quote_fees``, in the base asset.  Totalled only if ``has_base_fees``, which means that the position's
-    #: first fill came at the level PROFIT_TOTALS or later.
+    #: Like ``quote_fees``, in the base asset.  Totalled only if ``has_base_fees``.  From the level PROFIT_TOTALS on, a
+    #: fill sets that flag if ``bought`` and ``sold`` were both 0.
     base_fees: int = 0
     has_base_fees: bool = False
     #: The account's own fee rates as they were set, in millionths; None where the instrument's rate applies.

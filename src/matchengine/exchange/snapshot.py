@@ -92,18 +92,19 @@ from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, RecentTrade
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, NO_OWN_RATE, WHOLE_RATE, Limit, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
-#: Stored in the self-trade prevention field of an order that is valid for one auction only.  From level 4 on, an
-#: at-the-opening order has OPENING_ONLY instead.
+#: Stored in the self-trade prevention field of a displayed order that is valid for one auction only.  An
+#: at-the-opening order that was entered at level 4 or above has OPENING_ONLY instead.
 AUCTION_ONLY: Final = 8
 OPENING_ONLY: Final = 9
-#: The flags of an order: it is a DAY order, a take-profit order, or a trailing stop that awaits its activation price.
+#: The flags of an order: it expires with the trading day; it is a take-profit order; it is a trailing stop that awaits
+#: its activation price.
 FOR_DAY: Final = 1
 TAKES_PROFIT: Final = 2
 NOT_ACTIVE: Final = 4
 #: With NOT_ACTIVE: the activation price triggers like a stop price, not like a take-profit price.
 WAITS_FOR_LOSS: Final = 16
-#: Stored as the fee rounding of an order that was entered below the level RUNNING_FEES and has not traded since the
-#: level rose.  Its hold still rounds the fee per lot, so that raising the level changes no balance.
+#: The initial fee rounding of an order that was entered below the level RUNNING_FEES.  While an order has this value,
+#: its hold rounds the fee per lot, so that raising the level changes no balance.
 PER_LOT: Final = -1
 
 _MAGIC: Final = b"MEXCHNGE"

@@ -80,7 +80,10 @@ class Treasury:
         bookings: Bookings,
         run_ahead: RunAhead,
     ) -> Generator[None, None, list[MoneyOutcome] | None]:
-        """Execute the body of a batch, in steps; returns None, and changes nothing, if it is malformed."""
+        """Execute a batch's body in steps; returns an outcome for each request.
+
+        Returns None, and changes nothing, if the body is malformed or its kind needs a higher feature level.
+        """
         if bookings.level < _LEVELS.get(kind, levels.BALANCES):
             return None
         try:
