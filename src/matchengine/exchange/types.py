@@ -10,7 +10,8 @@ from enum import IntEnum
 MAX_INT64 = 2**63 - 1
 #: A day in nanoseconds.
 A_DAY = 86_400 * 10**9
-#: A scheduled close still uncrosses the book if it is at most this many seconds late, as it may be after an election.
+#: From level 8 on, a scheduled close does not uncross the book if the close, or an earlier phase change that is still
+#: pending, is more than this many seconds overdue.  A shorter delay may be due to an election.
 MAX_CLOSE_DELAY_S = 900
 #: Maximum ratio of an iceberg order's quantity to its display quantity, from level 2 on.  Each slice is a separate
 #: trade, so without a bound one order could cause more trades than any machine can execute.
@@ -155,7 +156,7 @@ class OrderFlag(IntEnum):
 
     #: The quantity of a REPLACE is the new open quantity (LeavesQty), not the order's total quantity.
     QUANTITY_IS_LEAVES = 1
-    #: A REPLACE gives up the order's time priority.
+    #: A REPLACE gives up the order's time priority, unless the order is an untriggered stop.
     LOSE_PLACE = 2
     SELF_TRADE = 4
     #: The order must not take liquidity (ExecInst 6, "participate don't initiate").
@@ -271,7 +272,7 @@ class Phase(IntEnum):
     CLOSED = 5
     HALTED = 7
     VOLATILITY_AUCTION = 9
-    #: The instrument has been delisted; SET_RULE cannot set this phase.  From level 3 on.
+    #: Not in FIX: the instrument has been delisted.  SET_RULE cannot set this phase.  From level 3 on.
     DELISTED = 10
 
 
@@ -301,7 +302,7 @@ class Rule(IntEnum):
     #: When the current volatility auction ends, and when the next automatic phase change is due.  Read-only.
     AUCTION_END = 11
     DUE = 12
-    #: If 1, the exchange tracks positions: every fill is booked to the positions of both accounts.
+    #: If 1, the exchange tracks positions: it books fills to the accounts' positions.
     POSITIONS = 13
     #: Fee rates, in millionths of the notional.  They apply if the instrument has assets or tracks positions, unless
     #: the account has its own rates.  If fees are paid in the quote asset, a negative maker fee is a rebate, at a rate
@@ -390,7 +391,8 @@ class Limit(IntEnum):
     #: reductions do not count, except for a reduction by REPLACE below level 7.
     MAX_RATE = 4
     #: Read-only counters for MAX_ORDERS and MAX_RATE: the number of open orders, the second that is being counted, and
-    #: the number of commands counted in that second.  Each counter runs only while its limit is set.
+    #: the number of commands counted in that second.  Each counter runs only while its limit is set.  ORDERS omits
+    #: conditional orders in contracts.
     ORDERS = 5
     SECOND = 6
     RATE = 7
@@ -474,7 +476,7 @@ class Reason(IntEnum):
     AUCTION is an exception: it marks a trade.
     """
 
-    #: There is no reason: the command was accepted.
+    #: There is no reason, as when a command is accepted or an order reaches its expire time.
     NONE = 0
     #: No instrument has this symbol or number, or the command needs an instrument and names none.
     UNKNOWN_INSTRUMENT = 1
@@ -562,8 +564,9 @@ class Reason(IntEnum):
     NO_PRICE_FOR_PEG = 39
 
     # unsolicited cancels
-    #: The unfilled part of an immediate-or-cancel order was cancelled.  In a contract, an order that closes a position
-    #: at once is treated as immediate-or-cancel if it exceeds a limit or lacks margin.
+    #: The unfilled part of an immediate-or-cancel order was cancelled.  From machine level 11 on, an order that closes
+    #: a position in a contract at once is treated as immediate-or-cancel if it lacks margin, or exceeds a limit on size
+    #: or open orders.
     IOC_REMAINDER = 40
     #: The unfilled part of a market order was cancelled.
     MARKET_REMAINDER = 41
@@ -622,7 +625,7 @@ class Reason(IntEnum):
     INVALID_LIMIT = 64
     #: The account is not granted to this trader, or the gateway's session has an outdated epoch.
     ACCOUNT_NOT_GRANTED = 65
-    #: The grant would exceed the maximum number of account ranges.
+    #: The grant, or a revocation below machine level 3, would exceed the maximum number of account ranges.
     TOO_MANY_GRANTS = 66
 
     # another unsolicited cancel
@@ -747,7 +750,7 @@ class Reason(IntEnum):
     NOT_A_CONTRACT = 113
     #: The contract's terms are invalid, or its asset or insurance fund differs from the other contracts'.
     INVALID_CONTRACT = 114
-    #: The order was cancelled, because its position or its wallet was liquidated.
+    #: The order was cancelled or expired, because its position or its wallet was liquidated.
     LIQUIDATED = 115
     #: The conditional order expired, because the position that it would reduce was closed.
     POSITION_CLOSED = 116
