@@ -25,8 +25,8 @@ RULES_AND_LIMITS: Final = 2
 LINKED_ORDERS: Final = 2
 #: An iceberg's quantity is at most ``MAX_PARTS`` times its display quantity.
 BOUNDED_ICEBERGS: Final = 2
-#: No command adds an account beyond ``MAX_ACCOUNTS``.  At level 1 a mass cancel could add one, and from this level on
-#: such an account's new orders are rejected.  The exceptions are a contract's fee account and its insurance fund.
+#: No command adds an account beyond ``MAX_ACCOUNTS``, except a contract's fee account and its insurance fund.  At
+#: level 1 a mass cancel could add one, and from this level on such an account's new orders are rejected.
 BOUNDED_ACCOUNTS: Final = 2
 CANCEL_TIMERS: Final = 2
 TEXT_IDS: Final = 2
@@ -36,7 +36,7 @@ STORED_STATISTICS: Final = 2
 
 #: Floating pegs, and at-the-close orders that can be entered at any time of the day.
 HIDDEN_ORDERS: Final = 3
-#: Tick tables; an auction's price is on a valid tick.
+#: Tick tables, which also apply to the search for an auction's price.
 TICK_TABLES: Final = 3
 TOP_ORDERS: Final = 3
 ANONYMOUS_INSTRUMENTS: Final = 3
@@ -50,6 +50,7 @@ UNLIMITED_REVOCATIONS: Final = 3
 
 GATEWAY_SESSIONS: Final = 4
 #: An order that hits a band is cancelled if it could not join the volatility auction, or if CANCEL_BEYOND_BAND is set.
+#: A floating peg rests instead.
 CANCELLING_BANDS: Final = 4
 #: The check for FOK or a minimum quantity ignores an iceberg's reserve if self-trade prevention would stop the incoming
 #: order before it reached that reserve.
@@ -76,8 +77,8 @@ AMENDED_PREVENTION: Final = 5
 MARKED_OPENING_ORDERS: Final = 5
 
 STATIC_BANDS: Final = 6
-#: The maximum notional also applies to orders without a price.  A sell is valued at the best bid if that is above its
-#: limit price.
+#: The maximum notional also applies to orders without a price.  A sell can be valued above its limit price, such as
+#: at the best bid.
 MARKET_NOTIONAL: Final = 6
 
 #: A REPLACE that only lowers the quantity is checked like a REDUCE.  A REPLACE can set the self-trade prevention of an
@@ -111,8 +112,8 @@ STOP_AMENDMENTS: Final = 7
 ATTRIBUTE_FLAGS: Final = 7
 #: Market orders take part in auctions.
 MARKET_AUCTIONS: Final = 7
-#: A bust cancels orders to free the funds that it needs, and reports the current state of the trade's two orders.  An
-#: account that covers a party's shortfall takes over the missing lots at the trade price.
+#: A bust cancels orders to free the funds that it needs, and reports the current state of the trade's two orders.
+#: Except in a self-trade, an account that covers a party's shortfall takes over the missing lots at the trade price.
 FAIR_BUSTS: Final = 8
 FREEZES: Final = 8
 
@@ -147,9 +148,9 @@ TWO_STOP_LEGS: Final = 9
 #: Perpetual contracts, and their clearing house.
 FUTURES: Final = 10
 
-#: In a contract: limits on size and open orders do not stop an order that closes a position at once, the position limit
-#: counts the open position, and each funding payment is made once.  While the mark price is pinned, no trade in the
-#: book causes a loss that the wallet cannot pay, unless the account is exempt from margin.
+#: In a contract: the maximums for size and open orders do not stop an order that closes a position at once, the
+#: position limit counts the open position, and each funding payment is made once.  While the mark price is pinned, no
+#: trade in the book causes a loss that the wallet cannot pay, unless the account is exempt from margin.
 #: An order with ENDS_WITH_POSITION requires an open position, and an account has a cancel timer per contract.  A
 #: SET_MARK can name the mark price that it replaces, and is then ignored if an operator has set a different one.
 FAIR_CONTRACTS: Final = 11

@@ -571,8 +571,8 @@ class MatchingEngine(EngineQueries):
         """Copy the state as :meth:`snapshot` does, and return a function that hashes the copy, once, on any thread."""
         self._require_sound()
         state = self._state(self._books.freeze(self._time))
-        # Unused features are left out, so that the hash matches the hash at lower levels: gateway sessions until one is
-        # claimed, and the contracts' cancel timers while there are none.
+        # Gateway sessions are left out until one is claimed, and contracts and their cancel timers while there are
+        # none.  Otherwise their empty sections would make the hash differ from the hash at lower levels.
         sessions = self.gateway_sessions.pack() if self.gateway_sessions.last_epoch else b""
         has_timers = bool(self.futures.timer_count)
         futures = futures_snapshot.freeze(self.futures, with_timers=has_timers) if self.futures.markets else []
@@ -628,7 +628,7 @@ class MatchingEngine(EngineQueries):
         return twin
 
     def bytes_to_copy(self) -> int:
-        """How much memory :meth:`snapshot` needs for its copy."""
+        """About how much memory :meth:`snapshot` needs to copy the books and the clearing house."""
         return self._books.bytes_to_copy() + futures_snapshot.bytes_to_copy(self.futures)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
@@ -729,7 +729,7 @@ def _kind_and_count(batch: bytes) -> tuple[int, int]:
 
 
 def _outcome_of(answer: _Chunks) -> BatchOutcome:
-    """The outcome of a batch that never reached the books: an answer and nothing else."""
+    """An outcome that has an answer and nothing else."""
     return BatchOutcome(answer, (), (), (), [], [])
 
 

@@ -1,7 +1,8 @@
 """Packs and unpacks the batches about money, and their answers; docs/specifications/layout.md has the bytes.
 
-Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field raises ValueError, and so do
-malformed bytes.  This module checks only the form of a request; the exchange decides whether to accept it.
+Amounts are whole numbers of an asset's smallest unit.  Malformed bytes raise ValueError.  So does a value that does not
+fit its field, except in an outcome or in the reports of a bust, which are packed unchecked.  This module checks only
+the form of a request; the exchange decides whether to accept it.
 """
 
 from __future__ import annotations
