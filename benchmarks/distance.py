@@ -15,7 +15,7 @@ from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, can_run, program,
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.flow import SYMBOL
 from benchmarks.loops import Caller, first_requests, open_loop
-from benchmarks.pages import MEDIAN, Figures
+from benchmarks.pages import MEDIAN, ROUND_TRIP_S, Figures
 from benchmarks.releases import THIS
 from benchmarks.single_orders import order
 from matchengine import ExchangeClient, MachineClient
@@ -24,7 +24,6 @@ from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
 
-ROUND_TRIP_S = 0.08
 _RATES = (100, 1000)
 #: A gateway shares two cores with the nodes and the load, so at higher rates the processors would be measured.
 _GATEWAY_RATES = (100, 500)

@@ -37,6 +37,10 @@ HEADLINES = {
     f"{WINDOW} batches of 1,000 in flight": ("batches", ("a venue", "a venue, HashiCorp backend")),
     "failover, to the next acknowledged order": ("failover", ("native backend", "HashiCorp backend")),
 }
+#: The round trip between the nodes of the part "distance", and the row and columns of it that the README has.
+ROUND_TRIP_S = 0.08
+DISTANT_ROW = "an order, 1,000 a second"
+DISTANT_COLUMNS = ("native backend", "HashiCorp backend")
 
 
 def of_release(name: str, figures: Figures) -> Figures:
@@ -135,7 +139,16 @@ def headlines(page: str) -> str:
     lines = [[f"three nodes and their clients on {cores} cores, medians", "native Raft", "HashiCorp Raft"], ["---"] * 3]
     for words, (part, rows) in HEADLINES.items():
         lines.append([words, *(_headline(_place(page, part)[1], row) for row in rows)])
+    lines.append(_distant_headline(_place(page, "distance")[1]))
     return _markdown(lines)
+
+
+def _distant_headline(block: str) -> list[str]:
+    """The latency between regions in milliseconds; ``block`` has it in round trips."""
+    round_trip_ms = ROUND_TRIP_S * 1000
+    latencies_ms = [_figure(block, Cell(DISTANT_ROW, column)) * round_trip_ms for column in DISTANT_COLUMNS]
+    words = f"an order between regions (round trip {round_trip_ms:g} ms)"
+    return [words, *(f"{rounded(latency_ms)} ms" for latency_ms in latencies_ms)]
 
 
 def _headline(block: str, row: str) -> str:
@@ -201,7 +214,7 @@ def rewrite(root: Path, blocks: dict[str, str]) -> None:
             texts[BENCHMARKS] += f"\n{_marker(name)}<!-- end -->\n"
         _fill(texts, name, block)
     # The README names this computer's cores, which must not label the figures of another computer.
-    if any(part in blocks for part, _ in HEADLINES.values()):
+    if "distance" in blocks or any(part in blocks for part, _ in HEADLINES.values()):
         _fill(texts, "headlines", headlines(texts[PERFORMANCE]))
     _fill(texts, "peers", peer_ratios(texts[PERFORMANCE] + texts[BENCHMARKS]))
     for page, text in texts.items():

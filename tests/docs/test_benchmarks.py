@@ -23,7 +23,7 @@ from benchmarks import (
     releases,
     word_tracker,
 )
-from benchmarks.peers import PEER_RATIOS
+from benchmarks.peers import PEER_RATIOS, Cell
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
 from matchengine.exchange.codec import CommandType, unpack_batch
@@ -286,6 +286,8 @@ def earlier(tmp_path, monkeypatch):
 
     def made_up(part):
         cells = [cell for ratio in PEER_RATIOS if ratio.part == part for cell in (ratio.ours, ratio.theirs)]
+        if part == "distance":
+            cells += [Cell(pages.DISTANT_ROW, column) for column in pages.DISTANT_COLUMNS]
         columns = ["made up/s", *(cell.column for cell in cells)]
         names = sorted({cell.row for cell in cells}) or headline_rows.get(part, ["a row"])
 
@@ -381,7 +383,14 @@ def test_a_part_that_lacks_a_row_keeps_its_table_and_its_conditions(changed, mon
     after = changed()
     assert after.keys().isdisjoint({"failover", "conditions"})
     assert "Measured in 5 rounds" in after["bots"]
-    assert after["headlines"].strip().splitlines()[-1] in blocks_of("README.md")["headlines"]
+    (failover_row,) = (line for line in after["headlines"].splitlines() if line.startswith("| failover"))
+    assert failover_row in blocks_of("README.md")["headlines"]
+
+
+def test_the_readme_gives_the_latency_between_regions_in_milliseconds(changed, tmp_path):
+    figures = {"native backend": 1.1, "HashiCorp backend": 1.5}
+    pages.rewrite(tmp_path, {"distance": pages.table({"an order, 1,000 a second": [figures]})})
+    assert "(round trip 80 ms) | 88 ms | 120 ms |" in changed()["headlines"]
 
 
 def test_a_row_that_one_round_lacks_is_missing():
