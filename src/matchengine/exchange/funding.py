@@ -257,8 +257,8 @@ class Funding:
             return self._remember(ending, _outcome(reserved, Reason.NONE))
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
             return repeated
-        # A post or void is remembered for longer than its reservation.  So if the number's own request is still
-        # remembered here, that request did not reserve a withdrawal.
+        # No withdrawal with this number is open, and no post or void of it is remembered.  Outcomes are evicted oldest
+        # first.  So if the request that consumed the number is evicted too, it may have been a withdrawal that ended.
         is_forgotten = 0 < number < self.next_numbers.get(source, 1) and (source, number, False) not in self._remembered
         return MoneyOutcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
 
