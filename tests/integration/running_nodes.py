@@ -29,10 +29,17 @@ class RunningNode(NodeProcess):
     def __init__(self, node_id, address, directory, *options, program=SOURCES, bootstrap=False, **settings):
         super().__init__(node_id, address, directory, bootstrap=bootstrap, **settings)
         self.program, self.words = program, [*self._command, *map(str, options)]
+        #: Further options for today's program, which the release does not know.
+        self.todays_words = []
 
     def start(self):
-        self._command = ["env", f"PYTHONPATH={self.program}", *self.words]
+        todays_words = self.todays_words if self.program == SOURCES else []
+        self._command = ["env", f"PYTHONPATH={self.program}", *self.words, *todays_words]
         super().start()
+
+    def option(self, name):
+        """The value with which the node was last started."""
+        return self._command[self._command.index(name) + 1]
 
     def role(self):
         with grpc.insecure_channel(self.address) as channel:
@@ -69,9 +76,9 @@ def tls_of(cluster, name):
     return str(Path(cluster.tls).with_name(name)) if cluster.tls else ""
 
 
-def cluster_of(program, size, directory, engine=ClusterEngine.MATCHENGINE, certificates=None):
+def cluster_of(program, size, directory, engine=ClusterEngine.MATCHENGINE, certificates=None, addresses=()):
     """A cluster whose nodes all begin with ``program``.  With ``certificates``, they have the guides' settings."""
-    cluster = LocalCluster(size, directory, engine, certificates=certificates)
+    cluster = LocalCluster(size, directory, engine, certificates=certificates, addresses=addresses)
     for number, node in enumerate(cluster.nodes):
         options = node_options() if certificates else []
         settings = {"bootstrap": not number, "engine": node.engine, "tls": tls_of(cluster, node.id)}

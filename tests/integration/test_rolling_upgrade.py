@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import shutil
+import time
 from collections.abc import Awaitable, Callable
 from itertools import cycle
 
 import grpc
 import msgspec
 import pytest
+from exchange_under_test import get
 from running_nodes import (
     SOURCES,
     RunningNode,
@@ -233,6 +236,13 @@ async def replicas_are_judged(cluster, _channel):
         return "results" in (await PeerStub(channel).ReadClock(ReadClockRequest())).checksums
 
 
+async def request_ids_have_more_memory(cluster, _channel):
+    """Before, they have 32 MiB."""
+    _, metrics = await asyncio.to_thread(get, (await cluster.leader()).option("--metrics"), "/metrics")
+    (limit_bytes,) = re.findall(r"(?m)^matchengine_request_id_limit_bytes\S* (\S+)", metrics)
+    return float(limit_bytes) == 256 * 2**20
+
+
 async def keys_belong_to_accounts(_cluster, channel):
     """Before, only the first of the three batches is executed, or each of them."""
     async with session(channel) as first:
@@ -353,6 +363,7 @@ FEATURES = [
     Feature("keys belong to accounts", Levels(5, 0), keys_belong_to_accounts),
     Feature("deadlines are enforced", Levels(6, 0), deadlines_are_enforced),
     Feature("replicas are judged by a majority", Levels(7, 0), replicas_are_judged),
+    Feature("request ids have more memory", Levels(8, 0), request_ids_have_more_memory),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature(
@@ -393,10 +404,13 @@ FEATURES = [
 class Trader:
     """Sends a batch now and then until it is stopped; every third order takes from the book."""
 
-    def __init__(self, client):
+    def __init__(self, client, batch_size=BATCH):
         self.client = client
+        self.batch_size = batch_size
         self.orders = 0
         self.reports = []
+        #: Between two responses, without the time for which the trader was told to pause.
+        self.longest_pause_s = 0.0
         self._answered = asyncio.Condition()
         self._going = asyncio.Event()
         self._going.set()
@@ -404,13 +418,17 @@ class Trader:
         self._stopped = False
 
     async def run(self):
+        since_s = time.monotonic()
         while not self._stopped:
-            self.reports += await self.client.send([self._order(self.orders + n) for n in range(1, BATCH + 1)])
+            batch = [self._order(self.orders + n) for n in range(1, self.batch_size + 1)]
+            self.reports += await self.client.send(batch)
+            self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - since_s)
             async with self._answered:
-                self.orders += BATCH
+                self.orders += self.batch_size
                 self._idle = not self._going.is_set()
                 self._answered.notify_all()
             await self._going.wait()
+            since_s = time.monotonic()
             await asyncio.sleep(PAUSE_S)
 
     def _order(self, number):
@@ -427,7 +445,7 @@ class Trader:
 
     async def progress(self, batches=20):
         """Wait until so many more have been answered."""
-        target = self.orders + batches * BATCH
+        target = self.orders + batches * self.batch_size
         async with self._answered:
             await self._answered.wait_for(lambda: self.orders >= target)
 
@@ -471,9 +489,9 @@ async def features_there(cluster):
 
 
 @contextlib.asynccontextmanager
-async def trading(client, orders_before=0):
+async def trading(client, orders_before=0, batch_size=BATCH):
     """A trader sends orders during the block, each of which is executed once."""
-    trader = Trader(client)
+    trader = Trader(client, batch_size)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(trader.run())
         yield trader
@@ -670,6 +688,9 @@ async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(
     program, before = sources_of(release), LEVELS[release]
     has_positions = before != Levels()
     cluster = cluster_of(program, 3, tmp_path, certificates=certificates_for(release, tmp_path))
+    if release == "0.1.0":  # it has no metrics
+        for node in cluster.nodes:
+            node.todays_words = ["--metrics", *free_addresses(1)]
     async with started(cluster), acme_client(cluster, release, program) as client:
         if has_positions:
             async with client_for(release, program, cluster.addresses, cluster.tls) as operator:
