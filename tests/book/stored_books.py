@@ -1,4 +1,4 @@
-"""The book whose pickles are in stored/.  As a program, it adds the pickle of this version."""
+"""The books whose pickles are in stored/.  As a program, it adds the pickles of this version."""
 
 import pickle
 from pathlib import Path
@@ -7,10 +7,12 @@ import matchengine
 from matchengine import BUY, SELL, OrderBook
 
 STORED = Path(__file__).with_name("stored")
+#: Pickles of ``reporting_book``, from 0.10.0 on.
+REPORTING = STORED / "reporting"
 
 
-def varied_book():
-    book = OrderBook("0.05", "0.1", pro_rata=True)
+def varied_book(**options):
+    book = OrderBook("0.05", "0.1", pro_rata=True, **options)
     book.advance_to(7)
     book.limit(SELL, 9, 101, display_quantity=2, cl_ord_id="iceberg", account=1)
     book.limit(SELL, 3, 101, cl_ord_id=5)
@@ -20,6 +22,11 @@ def varied_book():
     book.market(SELL, 2, trail="1%")
     book.market(SELL, 1, stop_price=98, partner=book.limit(SELL, 1, 105))
     return book
+
+
+def reporting_book():
+    """It returns floats, and has reports that nobody has taken."""
+    return varied_book(floats=True, reports=True)
 
 
 def sequel(book):
@@ -36,4 +43,6 @@ def sequel(book):
 
 
 if __name__ == "__main__":
-    (STORED / f"{matchengine.__version__}.pickle").write_bytes(pickle.dumps(varied_book()))
+    for directory, book in (STORED, varied_book()), (REPORTING, reporting_book()):
+        directory.mkdir(exist_ok=True)
+        (directory / f"{matchengine.__version__}.pickle").write_bytes(pickle.dumps(book))

@@ -14,7 +14,7 @@ from decimal import Decimal
 
 import numpy as np
 import pytest
-from tests.book.stored_books import STORED, sequel, varied_book
+from tests.book.stored_books import REPORTING, STORED, reporting_book, sequel, varied_book
 
 from matchengine import BUY, DAY, FOK, GTC, IOC, SELL, OrderBook
 from matchengine.v1 import exchange_pb2 as pb
@@ -169,6 +169,15 @@ def test_the_pickles_of_all_versions_open(book):
     books = [pickle.loads(each.read_bytes()) for each in STORED.glob("*.pickle")]
     assert books
     assert [*map(sequel, books)] == [sequel(varied_book())] * len(books)
+
+
+def test_the_pickles_with_floats_and_reports_open(book):
+    def told(each):
+        # A float may equal a Decimal, but it prints differently.
+        return repr([*sequel(each), each.take_reports()])
+
+    pickles = [pickle.dumps(reporting_book()), *(each.read_bytes() for each in REPORTING.glob("*.pickle"))]
+    assert {told(pickle.loads(each)) for each in pickles} == {told(reporting_book())}
 
 
 def test_threads_share_a_book(book, request):

@@ -17,6 +17,7 @@ import tomllib
 from pathlib import Path
 
 import stored_candles
+import stored_fees
 import stored_futures
 import stored_machines
 import stored_markets
@@ -190,6 +191,7 @@ def write(folder):
     stored_futures.write(folder)
     stored_candles.write(folder)
     stored_markets.write(folder)
+    stored_fees.write(folder)
     stored_venue.write_test_venue(folder)
     stored_venue.write_extended_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
@@ -263,6 +265,7 @@ KINDS = {
     **stored_candles.KINDS,
     **stored_machines.KINDS,
     **stored_markets.KINDS,
+    **stored_fees.KINDS,
 }
 
 

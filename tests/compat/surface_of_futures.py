@@ -37,6 +37,8 @@ submit BTCUSDT-PERP buy 0.1 --id 1 --account 2
 submit BTCUSDT-PERP sell 0.01 51000 --reduce-only --id 2
 submit BTCUSDT-PERP sell --stop 45000 --close-position --by-mark --id 3
 futures margin BTCUSDT-PERP 2.5
+fees set 1 BTCUSDT-PERP --maker-fee 0 --taker-fee 300
+fees show 1
 test set-funding-rate BTCUSDT-PERP 0.0003
 test advance --hours 8
 test set-mark BTCUSDT-PERP 47000
@@ -85,6 +87,7 @@ alice DELETE /fapi/v1/algoOrder clientAlgoId=b
 OTHER_REQUESTS = f"""
 - GET /fapi/v1/klines {SYMBOL}&interval=1h
 - GET /fapi/v1/markPriceKlines {SYMBOL}&interval=1h
+alice GET /fapi/v1/allOrders
 alice POST /fapi/v1/countdownCancelAll {SYMBOL}&countdownTime=0
 alice DELETE /fapi/v1/allOpenOrders {SYMBOL}
 alice DELETE /fapi/v1/algoOpenOrders {SYMBOL}

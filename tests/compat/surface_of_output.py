@@ -102,6 +102,11 @@ submit COIN buy 9999 10.00 --id 5
 replace 4 --stop 8.00
 bust 1
 bust 1 --covering-account 3
+fees set 2 COIN --maker-fee -500 --taker-fee 0
+fees set 3-4 COIN --taker-fee 100
+fees set 2 COIN --taker-fee -1
+fees show 2
+fees clear 3-4 COIN --taker
 asset list
 asset status
 balances --all-accounts
@@ -171,6 +176,7 @@ alice GET /sapi/v1/account/status
 alice GET /sapi/v1/asset/assetDetail
 alice GET /sapi/v1/bnbBurn
 alice GET /sapi/v1/capital/config/getall
+alice GET /sapi/v1/margin/allAssets
 alice POST /sapi/v1/asset/get-funding-asset
 alice POST /sapi/v3/asset/getUserAsset
 desk POST /operator/test/now

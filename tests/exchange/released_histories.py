@@ -39,6 +39,8 @@ COUNTS = {
     (10, 11): 8,
     (12, 12): 24,
     (11, 12): 8,
+    (13, 13): 24,
+    (12, 13): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [

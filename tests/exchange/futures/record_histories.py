@@ -16,6 +16,7 @@ from futures_tools import (
     TRADERS,
     USDT,
     deposit,
+    own_rate,
     random_history,
 )
 from stored_histories import HISTORIES, SNAPSHOT_INTERVAL, StoredBatch, execute, write_histories
@@ -25,6 +26,7 @@ from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES, KIND_TIME
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import (
+    NO_OWN_RATE,
     AttributeFlag,
     CommandType,
     FuturesCommand,
@@ -52,6 +54,7 @@ class Recorder:
 
     def record(self):
         episodes = [self.ladder, self.ladder, self.trailing_stops, self.limits, self.collusion, self.time_repair]
+        episodes += [self.own_rates]
         for step in random_history(self.seed, self.engine, 100):
             self.time = step.time
             self.execute(step.batch)
@@ -136,6 +139,16 @@ class Recorder:
         self.send([self.own_order(self.closing, 10, 0, FuturesFlag.REDUCE_ONLY)])
         if self.chance.random() < 0.7:
             self.execute(pack_batch(pack_setting(CommandType.SET_LIMIT, limit, 0, number, self.account), KIND_RULES))
+
+    def own_rates(self):
+        """Fee rates of the account and of the makers are set or cleared while their orders rest."""
+        self.send([self.rung() for _ in range(6)])
+        for account in (self.account, MAKER, OTHER_MAKER):
+            for limit in (Limit.MAKER_FEE, Limit.TAKER_FEE):
+                rate = self.chance.choice((NO_OWN_RATE, -1, 0, 100, 900, 30_000))
+                self.execute(own_rate(account, limit, rate, instrument=self.number))
+        self.sweep(self.opening)
+        self.trade(self.chance.choice((BUY, SELL)), self.chance.randint(1, 12), self.centre)
 
     def collusion(self):
         """The account closes far from the mark, with a friend or with itself."""
