@@ -19,17 +19,40 @@ T = TypeVar("T")
 C = TypeVar("C", bound=Closable)
 
 
+def shielded(work: asyncio.Future[T]) -> asyncio.Future[T]:
+    """A future for the result of ``work``, which goes on if that future is cancelled.
+
+    Unlike with ``asyncio.shield``, an error that comes after the cancellation is not logged.
+    """
+    if work.done():
+        return work
+    waiter: asyncio.Future[T] = work.get_loop().create_future()
+
+    def pass_on(_: object) -> None:
+        if work.cancelled():
+            waiter.cancel()
+            return
+        error = work.exception()  # also without a waiter, or else asyncio complains that it was not seen
+        if waiter.cancelled():
+            return
+        if error is None:
+            waiter.set_result(work.result())
+        else:
+            waiter.set_exception(error)
+
+    work.add_done_callback(pass_on)
+    return waiter
+
+
 async def shield(work: Awaitable[T], given_up: Callable[[], object] = lambda: None) -> T:
     """The result of ``work``.  A caller that is cancelled calls ``given_up()``, and waits until the work has ended."""
     future = asyncio.ensure_future(work)
     try:
-        return await asyncio.shield(future)
+        return await shielded(future)
     except asyncio.CancelledError:
         given_up()
         if not future.done():
             await asyncio.wait([future])
-        if not future.cancelled():
-            future.exception()  # otherwise asyncio complains that it was not seen
         raise
 
 

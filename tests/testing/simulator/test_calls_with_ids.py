@@ -123,6 +123,12 @@ def test_the_same_seed_is_the_same_run(monkeypatch, workload):
     assert counts_of(workload, 1, steps=3000, faults=FAULTS) == counts_of(workload, 1, steps=3000, faults=FAULTS)
 
 
+@pytest.mark.ci
+def test_every_rule_holds_when_a_batch_fails_after_the_end_of_its_stream(monkeypatch):
+    with_habits(with_ids)(monkeypatch)
+    counts_of(Exchange(), 581443539, faults=FAULTS)
+
+
 @pytest.mark.nightly
 @both
 def test_every_rule_holds_on_fresh_seeds(monkeypatch, search, workload):

@@ -1,9 +1,11 @@
 """No client displaces another's request ids or keys, and there is room for 5,000 orders a second."""
 
 import asyncio
+import gc
 import time
 from contextlib import asynccontextmanager
 from secrets import token_bytes
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -262,3 +264,18 @@ async def test_an_operator_can_click_at_a_gateway_that_has_used_its_share(venue,
         assert isinstance(last, AboveShareError)
         await here.order("another caller")
         assert not here.node.machine.forgotten_ns
+
+
+async def test_a_batch_that_fails_after_its_caller_has_hung_up_frees_its_room_and_logs_nothing(venue):
+    async with venue() as here:
+        proposal = asyncio.get_running_loop().create_future()
+        pending = await id_admission.IdAdmission(here.node).propose([b"name"], AsyncMock(return_value=proposal))
+        pending.cancel()
+        await asyncio.wait([pending])
+        assert here.node.id_shares._reserved_bytes
+
+        proposal.set_exception(BusyError("leadership transfer in progress"))
+        await here.node.id_shares.wait_for_release()
+        assert not here.node.id_shares._reserved_bytes
+        del proposal, pending
+        gc.collect()  # an error that asyncio would log fails the test

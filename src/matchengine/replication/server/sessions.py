@@ -35,6 +35,7 @@ from matchengine.replication.sessions import (
     end_session_envelope,
 )
 from matchengine.util import real_time
+from matchengine.util.shielding import shielded
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import SessionsServicer, add_SessionsServicer_to_server
 
@@ -85,7 +86,7 @@ class SessionsService(SessionsServicer):
         """Open a session under a number that cannot be guessed."""
         opening = asyncio.ensure_future(open_session(self._node, request.client_name, self._draw_id))
         try:
-            answer, detail = await asyncio.shield(opening)
+            answer, detail = await shielded(opening)
         except asyncio.CancelledError:
             self._node.run_until_stopped(self._close_unclaimed(opening))
             raise

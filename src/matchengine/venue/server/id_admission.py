@@ -31,6 +31,7 @@ from matchengine.replication.server.sessions import leader_time_ns, sessions_of
 from matchengine.replication.sessions.envelopes import ANSWER
 from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, FirstAnswer, IdempotencyKey, KeptAnswer, bytes_of
 from matchengine.replication.sessions.request_table import NO_OWNER, RequestTable
+from matchengine.util.shielding import shielded
 from matchengine.venue.server.request_tables import LONG_AGO_NS, all_late
 
 if TYPE_CHECKING:
@@ -149,7 +150,7 @@ class IdAdmission:
             raise
         outcome.add_done_callback(lambda _: self._shares.release(reservation))
         # The keys count against their caller even if it hangs up.
-        return asyncio.shield(outcome)
+        return shielded(outcome)
 
 
 def _late_for(accounts: Container[int], table: RequestTable) -> RequestTable:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.types import Phase, Rule
+from matchengine.util.shielding import shielded
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.instrument_rules import wire_rules
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
@@ -65,13 +66,11 @@ class InstrumentStatuses:
         if number not in self._changes:
             # In a context of its own: otherwise the limits of the first client would apply, and it could fail for all.
             self._changes[number] = asyncio.create_task(self._next(instrument), context=Context())
-            self._changes[number].add_done_callback(lambda change: self._answered(number, change))
-        return await asyncio.shield(self._changes[number])
+            self._changes[number].add_done_callback(lambda _: self._answered(number))
+        return await shielded(self._changes[number])
 
-    def _answered(self, number: int, change: asyncio.Task[tuple[pb.InstrumentStatusResponse, Mark]]) -> None:
+    def _answered(self, number: int) -> None:
         del self._changes[number], self._heard[number]
-        if not change.cancelled():
-            change.exception()  # otherwise asyncio complains if all clients have gone
 
     async def _next(self, instrument: Instrument) -> tuple[pb.InstrumentStatusResponse, Mark]:
         for _ in range(round(QUIET_S / _LOOK_S)):

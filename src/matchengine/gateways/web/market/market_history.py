@@ -32,6 +32,7 @@ from matchengine.gateways.web.market.candles import (
 from matchengine.gateways.web.server.distant_past import DistantPast
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds, milliseconds_up
 from matchengine.replication.client.refusals import UnknownNameError
+from matchengine.util.shielding import shielded
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NEVER, no_longer_kept
@@ -72,7 +73,7 @@ class _SharedQueries:
             await self._room.acquire()
             self._begin(key, partial(query, *arguments))
         try:
-            return await asyncio.shield(self._answers[key])
+            return await shielded(self._answers[key])
         except GapError as error:
             # The traceback of a shared error would grow with each caller.
             raise error.with_traceback(None) from None
