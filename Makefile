@@ -74,9 +74,8 @@ $(RUNNABLE): pyproject.toml constraints.txt
 		|| { echo "make: Python 3.11 or newer is required; set PYTHON=..." >&2; exit 1; }
 	@echo "make: installing packages into $(VENV) ..."
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip setuptools
-	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt \
-		--no-build-isolation -e ".[web]"
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip
+	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install $(PIP_FLAGS) -e ".[web]"
 	$(BIN)/python -m pip install $(PIP_FLAGS) uvloop || echo "make: continuing without uvloop"
 	@touch $@
 
@@ -110,8 +109,7 @@ demo-web: $(DEMO_READY)
 # Jupyter refuses to run as root, which is the only user of many containers.
 demo-notebook: $(DEMO_READY)
 	@echo "make: installing JupyterLab into $(VENV) ..."
-	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt \
-		--no-compile --no-build-isolation -e ".[notebook]"
+	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install $(PIP_FLAGS) --no-compile -e ".[notebook]"
 	$(BIN)/jupyter lab --allow-root docs/guides/notebook.ipynb
 
 docs: $(COMPILED) ## Build the documentation site in build/docs
