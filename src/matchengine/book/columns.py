@@ -202,7 +202,7 @@ def parse_table_time(field: str, value: Any) -> int:
         # A pandas Timedelta also has nanoseconds, which the division drops.
         value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
     elif isinstance(value, np.datetime64 | np.timedelta64):
-        nanoseconds, is_plain = _plain_wholes(np.asarray(value), 0, MAX_INT64)
+        nanoseconds, is_plain = _plain_nanoseconds(np.asarray(value), 0)
         if not is_plain:
             raise ValueError(f"{field}: {value} is not from 0 to {MAX_INT64} nanoseconds")
         value = int(nanoseconds)
@@ -233,14 +233,22 @@ def _typed(values: Array) -> Array:
 
 def _plain_wholes(cells: Array, lowest: int, highest: int) -> tuple[Array, Array]:
     if cells.dtype.kind in "mM":
-        nanoseconds = cells.astype(f"{cells.dtype.kind}8[ns]")
-        numbers = nanoseconds.view(np.int64)
-        # NumPy silently overflows on times after the year 2262, which a round trip detects.
-        return numbers, (nanoseconds.astype(cells.dtype) == cells) & (numbers >= lowest)
+        return _plain_nanoseconds(cells, lowest)
     if cells.dtype.kind == "f":
         highest = min(highest, _highest_exact(cells.dtype))
         return cells, (cells == np.rint(cells)) & (cells >= lowest) & (cells <= highest)
     return cells, (cells >= lowest) & (cells <= highest)
+
+
+def _plain_nanoseconds(cells: Array, lowest: int) -> tuple[Array, Array]:
+    """Nanoseconds overflow after the year 2262.  A newer NumPy raises an error then, and an older one wraps around."""
+    try:
+        nanoseconds = cells.astype(f"{cells.dtype.kind}8[ns]")
+        is_exact = nanoseconds.astype(cells.dtype) == cells
+    except OverflowError:
+        return np.zeros(cells.shape, np.int64), np.zeros(cells.shape, bool)
+    numbers = nanoseconds.view(np.int64)
+    return numbers, is_exact & (numbers >= lowest)
 
 
 def _highest_exact(dtype: Any) -> int:
