@@ -15,7 +15,7 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
   kubernetes, compose
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
   pythons        Python 3.12 to 3.15 with the package's dependencies, from conda-forge; needs micromamba
-  bot-pythons    Python 3.9 and 3.14 with the libraries that bots use, from conda-forge; needs micromamba
+  bot-pythons    Python 3.9 and 3.15 with the libraries that bots use, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
                  a trading program in an environment of its own; the last two need micromamba for Python 3.12
   node-binance, xchange
@@ -97,7 +97,7 @@ install_pythons() {
 # The oldest and the newest Python that a bot may have.  The constraints are too new for the oldest.
 install_bot_pythons() {
     local version
-    for version in 3.9 3.14; do
+    for version in 3.9 3.15; do
         from_conda_forge "bots/python$version" "python=$version"
         .venv/bin/uv pip install --quiet --python "build/bots/python$version/bin/python" \
             aiohttp httpx requests time-machine websocket-client websockets

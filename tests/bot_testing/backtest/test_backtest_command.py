@@ -52,7 +52,7 @@ def in_own_directory(tmp_path, monkeypatch):
     write_candles(MINUTES)
 
 
-@pytest.fixture(params=["ours", *(pytest.param(each, marks=pytest.mark.nightly) for each in ("3.9", "3.14"))])
+@pytest.fixture(params=["ours", *(pytest.param(each, marks=pytest.mark.nightly) for each in ("3.9", "3.15"))])
 def bots_python(request):
     if request.param == "ours":
         require_packages("httpx", "requests", "websocket", "websockets")

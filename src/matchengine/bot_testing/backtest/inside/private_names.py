@@ -1,4 +1,4 @@
-"""All uses of private parts of Python and its library.  The nightly tests run them on Python 3.9 and 3.14."""
+"""All uses of private parts of Python and its library.  The nightly tests run them on Python 3.9 and 3.15."""
 # ruff: noqa: SLF001
 
 from __future__ import annotations

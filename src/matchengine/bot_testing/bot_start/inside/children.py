@@ -59,9 +59,10 @@ class ChildGuard:
         """Guard all later children.  They get the variables whose names begin with SETTINGS_VARIABLE, as set now."""
         os.environ[CHILD_VARIABLE] = "1"
         self._kept = {name: value for name, value in os.environ.items() if name.startswith(SETTINGS_VARIABLE)}
-        # `os.environ` keeps showing what the bot has set.  Children inherit what these two functions have set.
+        # `os.environ` keeps showing what the bot has set.  Children inherit what these functions have set.
         wrap(os, "putenv", self._put_variable)
         wrap(os, "unsetenv", self._unset_variable)
+        wrap(os, "_clearenv", self._clear_variables)  # `os.environ.clear()` calls it from Python 3.15 on
         for name, position in _ENVIRONMENT_IN_OS.items():
             self._complete_environment(os, name, position)
         wrap(os, "system", lambda system, command: system(self._line_to_run(command)))
@@ -96,6 +97,11 @@ class ChildGuard:
             os.putenv(name, "")
         else:
             unset(name)
+
+    def _clear_variables(self, clear: Original) -> None:
+        clear()
+        for name, value in self._completed({}).items():
+            os.putenv(name, value)
 
     def _complete_environment(self, owner: Any, name: str, position: int) -> None:
         def start(original: Original, /, *given: Any, **options: Any) -> Any:
