@@ -48,10 +48,11 @@ SCALES = [
 CONTEXTS = [
     decimal.Context(),
     decimal.Context(prec=2, rounding=decimal.ROUND_UP, capitals=0, traps=[]),
-    decimal.Context(prec=1, Emax=1, Emin=-1, clamp=1, traps=[*decimal.Context().traps]),
+    decimal.Context(prec=1, Emax=1, Emin=-1, clamp=1, traps=[*decimal.DefaultContext.traps]),
 ]
 ODD = [
-    *(None, True, False, np.True_, (), [1], b"1", 1j, Fraction(1, 3), np.array(1), np.array([1, 2]), np.timedelta64(1)),
+    *(None, True, False, np.True_, (), [1], b"1", 1j, Fraction(1, 3)),
+    *(np.array(1), np.array([1, 2]), np.timedelta64(1, "s")),
     *(0, -1, 3, 255, 256, 257, 2**31, 2**32 - 1, 2**32, 2**32 + 1, 2**63 - 1, 2**63, 2**64 + 1, -(2**63), 10**400),
     *(0.0, -0.0, 1.0, -1.0, 0.004, 100.005, 5e-324, 2.0**53, 2.0**63, 1e308, float("nan"), float("inf")),
     *(np.float32("nan"), np.float16(1), np.longdouble(1), np.int8(-1), np.uint64(2**64 - 1), np.str_("")),

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import struct
+import sys
 import zlib
 
 import msgspec
 from decoders import DECODERS
 
-_DEEP = b"\x91" * 1500 + b"\0"
+#: Too deep for a decoder.  From Python 3.12 on, the recursion limit does not hold for compiled code.
+_DEPTH = 1500 if sys.version_info < (3, 12) else 1_000_000
+_DEEP = b"\x91" * _DEPTH + b"\0"
 
 
 def _overwritten(name: str, at: int, data: bytes) -> bytes:
@@ -71,7 +74,7 @@ FOUND: dict[str, tuple[str, bytes]] = {
     "a size in a snapshot's header was taken for the size": ("snapshot file", _snapshot_file(_meta(size=16))),
     "node.json nested deeply: RecursionError": (
         "node.json",
-        b'{"engine":"matchengine","format":1,"node_id":"node-a","x":' + b"[" * 1500 + b"]" * 1500 + b"}",
+        b'{"engine":"matchengine","format":1,"node_id":"node-a","x":' + b"[" * _DEPTH + b"]" * _DEPTH + b"}",
     ),
     "session record nested deeply: RecursionError": (
         "session snapshot",

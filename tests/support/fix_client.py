@@ -138,7 +138,7 @@ class FixClient:
         while True:
             while (message := take_message(self._unread)) is None:
                 data = b""
-                with suppress(ConnectionResetError):  # the end of one to which this client has sent after its close
+                with suppress(ConnectionError):  # the end of one to which this client has sent after its close
                     data = self._socket.recv(65536)
                 if not data:
                     return None
