@@ -31,6 +31,13 @@ def test_every_rule_holds(seed: int, nodes: int) -> None:
     assert run(plan).failure is None, command(plan)
 
 
+@pytest.mark.ci
+def test_the_rule_of_money_follows_a_relisting_to_another_fee_account():
+    result = run(Plan(seed=2988152010, steps=20_000, nodes=3))
+    assert result.failure is None
+    assert result.counts["refunds by a later fee account"]
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize("nodes", [0, 3])
 def test_every_rule_holds_with_fresh_seeds(search, nodes):

@@ -21,6 +21,7 @@ from matchengine.exchange.layout import (
     KIND_INSTRUMENT_ASSETS,
     KIND_SPOT_LISTING,
 )
+from matchengine.exchange.levels import FAIR_BUSTS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import FundingRequest, MoneyOutcome, unpack_funding, unpack_outcomes
@@ -59,8 +60,10 @@ class ConservedMoney(Checker):
         #: The first request with each number, and with each end of a withdrawal; and the reason in its outcome.
         self._first: dict[tuple[int, bool], tuple[FundingRequest, int]] = {}
         self._withdrawals: dict[int, FundingRequest] = {}
-        #: What each trade has moved, and those that were busted.
+        #: What each trade has moved for its parties.
         self._trades = defaultdict[int, _Amounts](Counter)
+        #: The fees of each trade by instrument and asset, because another account may have to refund them.
+        self._fees = defaultdict[int, Counter[tuple[int, int]]](Counter)
         self._busted: set[int] = set()
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
@@ -83,7 +86,7 @@ class ConservedMoney(Checker):
             for told in zip(unpack_funding(entry.data[BATCH_HEADER_BYTES:]), unpack_outcomes(answer), strict=True):
                 self._fund(*told)
         elif kind == KIND_BUST:
-            self._bust(*unpack_outcomes(answer))
+            self._bust(engine, *unpack_outcomes(answer))
         elif kind in (KIND_INSTRUMENT, KIND_INSTRUMENT_ASSETS, KIND_SPOT_LISTING):
             self._assets |= {each.number: engine.instrument_assets(each.number) for each in engine.instruments}
         self._compare(process, engine)
@@ -111,19 +114,34 @@ class ConservedMoney(Checker):
                 ((report.account, assets.base), lots * assets.base_per_lot),
                 ((report.account, assets.quote), -lots * report.last_px * assets.quote_per_amount),
                 ((report.account, fee_asset), -fee),
-                ((assets.fee_account, fee_asset), fee),
             ):
                 self._owned[place] += amount
                 self._trades[report.trade_id][place] += amount
+            self._owned[assets.fee_account, fee_asset] += fee
+            self._fees[report.trade_id][report.instrument, fee_asset] += fee
             self.context.count("settled fills")
 
-    def _bust(self, outcome: MoneyOutcome) -> None:
+    def _bust(self, engine: MatchingEngine, outcome: MoneyOutcome) -> None:
         if not outcome.reason:
             if outcome.number in self._busted:
                 self.broken(f"trade {outcome.number} is busted twice")
             self._busted.add(outcome.number)
             self._owned.subtract(self._trades[outcome.number])
+            for (instrument, asset), fee in self._fees[outcome.number].items():
+                self._owned[self._refunding_account(engine, instrument), asset] -= fee
             self.context.count("busts")
+
+    def _refunding_account(self, engine: MatchingEngine, instrument: int) -> int:
+        """From the level FAIR_BUSTS on, the fee account of the symbol's latest instrument with the same assets."""
+        traded = self._assets[instrument]
+        assert traded is not None
+        if engine.level < FAIR_BUSTS:
+            return traded.fee_account
+        symbols = {each.number: each.symbol for each in engine.instruments}
+        listings = [self._assets.get(number) for number in sorted(symbols) if symbols[number] == symbols[instrument]]
+        *_, latest = (each for each in listings if each and (each.base, each.quote) == (traded.base, traded.quote))
+        self.context.count("refunds by a later fee account", latest.fee_account != traded.fee_account)
+        return latest.fee_account
 
     def _check_group(self, reasons: list[Reason]) -> None:
         is_refused = any(reasons)
