@@ -12,7 +12,8 @@ from typing import Any
 
 def is_poller_error(context: dict[str, Any]) -> bool:
     """Return whether the context of an event loop's exception handler is such an error."""
-    return "PollerCompletionQueue._handle_events" in context["message"]
+    # An old grpcio names the method before its class.
+    return all(name in context["message"] for name in ("PollerCompletionQueue", "_handle_events"))
 
 
 def ignore_poller_errors(loop: asyncio.AbstractEventLoop) -> None:
