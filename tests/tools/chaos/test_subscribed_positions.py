@@ -1,10 +1,12 @@
-"""A subscriber notices a position that does not follow from the trades, and a feed that fails."""
+"""Subscribers notice a position that does not follow from the trades and a feed that fails, and follow few books."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
 
 from matchengine.errors import NodeTooOldError, RefusedError
+from matchengine.tools.chaos import subscribers as subscribers_module
 from matchengine.tools.chaos.subscribers import ChaosSubscribers, _Reports
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -32,3 +34,27 @@ async def test_a_feed_that_fails_is_a_problem_of_the_report(kind, monkeypatch):
     subscribers = ChaosSubscribers(["127.0.0.1:1"], [1], SimpleNamespace(symbols=[]), run_s=1)
     await subscribers.run()
     assert [*subscribers.problems()] == ["a subscriber was refused: the node has lost its state"]
+
+
+async def test_a_run_in_overtime_follows_no_further_instruments(monkeypatch):
+    class GrowingMarket:
+        rounds = 0
+
+        @property
+        def symbols(self):
+            self.rounds += 1
+            return [f"I{self.rounds}"]
+
+    async def wait(*_):
+        await asyncio.Event().wait()
+
+    for name in ("_follow_reports", "_follow_book", "_follow_trades"):
+        monkeypatch.setattr(ChaosSubscribers, name, wait)
+    monkeypatch.setattr(subscribers_module, "_LEAST_PAUSE_S", 0)
+    subscribers = ChaosSubscribers(["127.0.0.1:1"], [1], GrowingMarket(), run_s=0)
+    following = asyncio.create_task(subscribers.run())
+    for _ in range(100):
+        await asyncio.sleep(0)
+    assert (subscribers.counts()[0], following.done()) == (20, False)
+    following.cancel()
+    await asyncio.wait([following])

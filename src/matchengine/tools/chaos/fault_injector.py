@@ -72,9 +72,13 @@ class FaultInjector:
         self._progress = progress
         self._on_progress = on_progress
 
-    async def run(self, lane: Lane, seed: int, stop: asyncio.Event) -> None:
-        """Inject the faults of one lane until ``stop`` or a stall.  The last fault ends like every other."""
+    async def run(self, lane: Lane, seed: int, stop: asyncio.Event, is_wanted: Callable[[FaultKind], bool]) -> None:
+        """Inject the wanted faults of one lane until ``stop`` or a stall.  The last fault ends like every other."""
         for fault in lane.faults(seed):
+            if not is_wanted(fault.kind):
+                if await _stopped(stop, _POLL_S):
+                    return
+                continue
             ended_s = time.monotonic()
             if await _stopped(stop, fault.pause_s):
                 return
@@ -243,15 +247,14 @@ class FaultInjector:
 
     async def _compact_others(self, place: Place, index: int) -> bool:
         """Whether the logs of all other nodes begin behind ``index``; one that does not takes a snapshot."""
-        admin = self._cluster.admin
         for other in self._cluster.inhabited:
             if other is not place:
-                status = await admin.try_status(other.address)
+                status = await self._cluster.status(other)
                 if status is None or status.applied_index <= index + TRAILING_ENTRIES:
                     return False
                 if status.first_index <= index:
                     with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
-                        await admin.snapshot(other.address)
+                        await self._cluster.admin.snapshot(other.address)
                     return False
         return True
 

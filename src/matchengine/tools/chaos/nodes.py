@@ -18,7 +18,6 @@ from matchengine.cluster.processes import PROGRAM, ChildProcess, node_command
 from matchengine.errors import ClusterError, MatchEngineError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.tools.chaos.certificates import Certificates
@@ -26,15 +25,20 @@ from matchengine.tools.chaos.clocks import HostClocks
 from matchengine.tools.chaos.disks import SmallDisk
 from matchengine.tools.chaos.monitor import MONITORING_PORT
 from matchengine.tools.chaos.network import NetworkHost, inside
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.journal_pb2 import JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
+from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
+from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 PORT: Final = 50051
 #: Few, so that a node that is away for a moment may need a snapshot.
 TRAILING_ENTRIES: Final = 16
 _POLL_S: Final = 0.05
 _CHANGE_S: Final = 20.0
+#: How long the operator waits for an answer.  Nodes and clients saturate a small machine, so a healthy node may need
+#: more than the second after which a client would try another one.
+_ANSWER_S: Final = 10.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
 _NONVOTER: Final = GetConfigurationResponse.Server.NONVOTER
 
@@ -132,7 +136,7 @@ class ChaosCluster:
         """Found the cluster with the first node, and make the nodes of ``size`` places members."""
         for number, place in enumerate(self.places[:size]):
             place.move_in(bootstrap=number == 0)
-        await self.until("all nodes are members", self.settle, timeout_s)
+        await self.settle(timeout_s)
 
     async def stop(self) -> None:
         """Kill all processes."""
@@ -140,7 +144,7 @@ class ChaosCluster:
             place.kill()
         await self.channels.close()
 
-    async def leader(self, timeout_s: float = 5.0) -> str:
+    async def leader(self, timeout_s: float = _ANSWER_S) -> str:
         """The leader's address; raises NoLeaderError."""
         return await self._finder.find(timeout_s)
 
@@ -152,38 +156,58 @@ class ChaosCluster:
     async def last_index(self) -> int:
         """The end of the leader's log; 0 if no leader answers."""
         with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
-            return (await self.admin.status(await self.leader())).last_index
+            return (await self.admin.status(await self.leader(), timeout_s=_ANSWER_S)).last_index
         return 0
+
+    async def status(self, place: Place) -> StatusResponse | None:
+        """The status of the node; None if it does not answer."""
+        with contextlib.suppress(grpc.aio.AioRpcError):
+            return await self.admin.status(place.address, timeout_s=_ANSWER_S)
+        return None
 
     async def has_applied(self, place: Place, index: int) -> bool:
         """Whether the node answers, and has come so far."""
-        status = await self.admin.try_status(place.address)
+        status = await self.status(place)
         return status is not None and status.applied_index >= index
 
     async def has_whole_journal(self, place: Place) -> bool:
         """Whether the node answers, and misses no entries."""
         with contextlib.suppress(grpc.aio.AioRpcError):
             stub = JournalStub(self.channels.get(place.address))
-            return not (await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)).missing
+            return not (await stub.Status(JournalStatusRequest(), timeout=_ANSWER_S)).missing
         return False
 
-    async def settle(self) -> bool:
-        """One step towards a cluster whose members are exactly the existing nodes; True when it is reached."""
-        try:
-            leader = await self.leader()
-            members = await self._members()
-            wanted = {place.node_id: place for place in self.inhabited}
-            for gone in members.keys() - wanted.keys():
-                await self.admin.remove_server(leader, gone)
-                return False
-            for node_id, place in wanted.items():
-                if members.get(node_id) != (_VOTER if place.is_voter else _NONVOTER):
-                    add = self.admin.add_voter if place.is_voter else self.admin.add_nonvoter
-                    await add(leader, node_id, place.address)
-                    return False
-        except (grpc.aio.AioRpcError, MatchEngineError):
+    async def settle(self, timeout_s: float) -> None:
+        """Make the members exactly the existing nodes; raises ClusterError with the last failure in its first line."""
+        last_failure = ""
+
+        async def is_settled() -> bool:
+            nonlocal last_failure
+            try:
+                return not await self._correct_a_member()
+            except grpc.aio.AioRpcError as error:
+                last_failure = f" (last failure: {error.code().name}: {error.details()})"
+            except MatchEngineError as error:
+                last_failure = f" (last failure: {error})"
             return False
-        return True
+
+        if not await _holds_within(timeout_s, is_settled):
+            raise self._timed_out(f"all nodes are members{last_failure}", timeout_s)
+
+    async def _correct_a_member(self) -> bool:
+        """Add, promote or remove one member; returns False if all are right already."""
+        leader = await self.leader()
+        members = await self._members()
+        wanted = {place.node_id: place for place in self.inhabited}
+        for gone in members.keys() - wanted.keys():
+            await self.admin.remove_server(leader, gone)
+            return True
+        for node_id, place in wanted.items():
+            if members.get(node_id) != (_VOTER if place.is_voter else _NONVOTER):
+                add = self.admin.add_voter if place.is_voter else self.admin.add_nonvoter
+                await add(leader, node_id, place.address)
+                return True
+        return False
 
     async def change(self, call: Callable[[str], Awaitable[object]]) -> bool:
         """Call the leader, and retry until it succeeds; returns False after a timeout."""
@@ -197,12 +221,11 @@ class ChaosCluster:
 
     async def until(self, what: str, check: Callable[[], Awaitable[bool]], timeout_s: float) -> None:
         """Poll ``check``; raises ClusterError with the nodes' last log lines after ``timeout_s``."""
-        try:
-            async with asyncio.timeout(timeout_s):
-                while not await check():  # noqa: ASYNC110 - other processes set no event
-                    await asyncio.sleep(_POLL_S)
-        except TimeoutError:
-            raise ClusterError(f"timed out after {timeout_s:g} s waiting until {what}{self.last_words()}") from None
+        if not await _holds_within(timeout_s, check):
+            raise self._timed_out(what, timeout_s)
+
+    def _timed_out(self, what: str, timeout_s: float) -> ClusterError:
+        return ClusterError(f"timed out after {timeout_s:g} s waiting until {what}{self.last_words()}")
 
     def last_words(self) -> str:
         """The end of every node's log."""
@@ -211,8 +234,19 @@ class ChaosCluster:
 
     async def _members(self) -> dict[str, int]:
         """Suffrage by id, according to the leader."""
-        found = await self.admin.configuration(await self.leader())
+        stub = RaftAdminStub(self.channels.get(await self.leader()))
+        found = await stub.GetConfiguration(GetConfigurationRequest(), timeout=_ANSWER_S)
         return {server.id: server.suffrage for server in found.servers}
+
+
+async def _holds_within(timeout_s: float, check: Callable[[], Awaitable[bool]]) -> bool:
+    try:
+        async with asyncio.timeout(timeout_s):
+            while not await check():  # noqa: ASYNC110 - other processes set no event
+                await asyncio.sleep(_POLL_S)
+    except TimeoutError:
+        return False
+    return True
 
 
 @contextlib.asynccontextmanager

@@ -107,7 +107,8 @@ class Options(msgspec.Struct, frozen=True):
     """Options of a run.
 
     Faults are injected for ``minutes`` from the moment when every client has an answer, and further until there was
-    the ``least`` that the run must contain.  They end earlier when a check has failed.
+    the ``least`` that the run must contain.  In that overtime, a kind of fault is repeated only if the ``least`` needs
+    it.  Faults end earlier when a check has failed.
 
     ``rate`` is the maximum number of calls per second of all clients together.  ``backends`` are assigned to the places
     in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
@@ -396,8 +397,15 @@ class _Run:
         await self._cluster.until("Kafka has an execution", self._routes.has_published, _START_S)
         self._say("every client has an answer; faults begin")
         quiet = asyncio.Event()
-        lanes = [asyncio.create_task(self._faults.run(lane, self._options.seed, quiet)) for lane in self._options.lanes]
-        end = asyncio.create_task(self._until_over())
+        due_s = time.monotonic() + 60 * self._options.minutes
+
+        def is_wanted(kind: FaultKind) -> bool:
+            # On a saturated machine, repeated faults would keep the missing ones from ever finishing.
+            return time.monotonic() < due_s or self._lacks(kind)
+
+        seed = self._options.seed
+        lanes = [asyncio.create_task(self._faults.run(lane, seed, quiet, is_wanted)) for lane in self._options.lanes]
+        end = asyncio.create_task(self._until_over(due_s))
         try:
             await _first_end([end, *lanes])
             quiet.set()
@@ -408,24 +416,30 @@ class _Run:
     async def _all_have_answers(self) -> bool:
         return len(self._progress.answered_s) == len(self._traders)
 
-    async def _until_over(self) -> None:
+    async def _until_over(self, due_s: float) -> None:
         """Return when the run is long enough, or when a check has failed."""
-        begun = time.monotonic()
-        while not self._is_long_enough(time.monotonic() - begun):
+        while not self._is_long_enough(time.monotonic() - due_s):
             await asyncio.sleep(_POLL_S)
             if await self._early_checks.have_failed():
                 self._has_failed = True
                 self._say("a check has failed")
                 return
 
-    def _is_long_enough(self, ran_s: float) -> bool:
-        over_s = ran_s - 60 * self._options.minutes
+    def _is_long_enough(self, over_s: float) -> bool:
         return over_s >= _LONGEST_S or (over_s >= 0 and self._has_least())
+
+    def _lacks(self, kind: FaultKind) -> bool:
+        """Whether a fault of this kind would be the first, or would add to the least that the run must contain."""
+        done = self._faults.done
+        needs_restart = kind is FaultKind.WEB_GATEWAY and self._lacks_resends()
+        return kind not in done or done.total() < self._options.least.faults or needs_restart
+
+    def _lacks_resends(self) -> bool:
+        return self._options.least.has_resent_in_first_batches and not self._bots.has_resent_in_first_batches
 
     def _has_least(self) -> bool:
         least = self._options.least
         lacks_liquidation = least.has_liquidation and not self._futures.has_liquidated
-        lacks_resends = least.has_resent_in_first_batches and not self._bots.has_resent_in_first_batches
         return (
             sum(self._faults.done.values()) >= least.faults
             and self._progress.acknowledged >= least.answers
@@ -434,14 +448,14 @@ class _Run:
             and self._funder.repeats >= least.repeated_instructions
             and len(self._grants.revocations) >= least.revocations
             and not lacks_liquidation
-            and not lacks_resends
+            and not self._lacks_resends()
             and least.kinds <= self._faults.done.keys()
         )
 
     async def _recover(self, closing: asyncio.Event, last: Sequence[asyncio.Task[None]]) -> float:
         """Wait until all nodes are members and orders are acknowledged again, then stop the traders."""
         healed = time.monotonic()
-        await self._cluster.until("all nodes are members again", self._cluster.settle, self._options.recovery_s)
+        await self._cluster.settle(self._options.recovery_s)
         acknowledged = self._progress.acknowledged
 
         async def trades() -> bool:

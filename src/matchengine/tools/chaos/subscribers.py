@@ -113,7 +113,7 @@ class ChaosSubscribers:
             readers = [await stack.enter_async_context(new_reader()) for new_reader in self._new_readers.values()]
             for account in self._reports:
                 following.create_task(self._keep_subscriber(account, following))
-            while True:
+            while len(self._books) < _MAX_INSTRUMENTS:
                 for symbol in self._market.symbols[:1]:
                     if symbol not in self._books:
                         reader = readers[len(self._books) % len(readers)]
