@@ -34,6 +34,9 @@ class Release:
 
 THIS = Release("matchengine", ROOT, sys.executable)
 
+#: The program that the links of this virtual environment lead to.
+_PYTHON = Path(sys.executable).resolve()
+
 
 def this_version() -> str:
     """The version of this checkout, which an installation may not have followed."""
@@ -48,6 +51,12 @@ def earlier_release(source: str) -> Release:
     interpreter = directory / ".venv" / "bin" / "python"
     if not interpreter.exists():
         raise ValueError(f"{source} has no .venv; run make venv in it")
+    # Two builds of one Python version can differ in speed by more than two releases do.
+    if interpreter.resolve() != _PYTHON:
+        raise ValueError(
+            f"{source} runs on {interpreter.resolve()}, but both versions must run on {_PYTHON};"
+            f" run make clean venv PYTHON={_PYTHON} in it"
+        )
     return Release(_version_of(directory.name), directory, str(interpreter))
 
 
@@ -74,5 +83,5 @@ def _built(commit: str) -> Release:
         unfinished.rename(directory)
     # A release's HashiCorp backend works only with the Go program of that release.
     targets = ["venv", "engine"] if shutil.which("go") else ["venv"]
-    subprocess.run(["make", "-C", directory, *targets], stdout=sys.stderr, check=True)
+    subprocess.run(["make", "-C", directory, f"PYTHON={_PYTHON}", *targets], stdout=sys.stderr, check=True)
     return earlier_release(str(directory))

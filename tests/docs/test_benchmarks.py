@@ -241,8 +241,16 @@ def test_a_ratio_agrees_with_the_figures_as_they_are_printed():
 def test_a_release_is_named_by_its_version(tmp_path, directory, name):
     interpreter = tmp_path / directory / ".venv" / "bin" / "python"
     interpreter.parent.mkdir(parents=True)
-    interpreter.touch()
+    interpreter.symlink_to(sys.executable)
     assert releases.earlier_release(str(tmp_path / directory)).name == name
+
+
+def test_a_release_on_another_python_is_refused(tmp_path):
+    interpreter = tmp_path / ".venv" / "bin" / "python"
+    interpreter.parent.mkdir(parents=True)
+    interpreter.touch()
+    with pytest.raises(ValueError, match="both versions must run on"):
+        releases.earlier_release(str(tmp_path))
 
 
 @pytest.fixture
@@ -307,7 +315,7 @@ def earlier(tmp_path, monkeypatch):
     monkeypatch.setattr(bench, "_draw", lambda _record, path: path.touch())
     interpreter = tmp_path / "b9d11634/.venv/bin/python"
     interpreter.parent.mkdir(parents=True)
-    interpreter.touch()
+    interpreter.symlink_to(sys.executable)
     return str(tmp_path / "b9d11634")
 
 
@@ -517,7 +525,8 @@ def test_a_release_runs_its_own_source(tmp_path):
 @pytest.mark.ci
 @pytest.mark.skipif(not shutil.which("go"), reason=cluster.NEEDS_GO)
 def test_a_commit_is_built_with_its_own_go_program(tmp_path, monkeypatch):
-    (tmp_path / "Makefile").write_text("venv:\n\tmkdir -p .venv/bin; touch .venv/bin/python\nengine:\n\ttouch built\n")
+    venv = "PYTHON ?= /bin/false\nvenv:\n\tmkdir -p .venv/bin; ln -sf $(PYTHON) .venv/bin/python\n"
+    (tmp_path / "Makefile").write_text(f"{venv}engine:\n\ttouch built\n")
     shutil.copytree(ROOT / "docs/reference", tmp_path / "docs/reference")
     git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@example.org"]
     for words in (["init"], ["add", "Makefile"], ["commit", "--no-gpg-sign", "-m", "Release"]):
