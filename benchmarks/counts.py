@@ -132,6 +132,9 @@ async def _batch_load(plan: Plan, name: str, release: Release) -> Profiles:
             await exchange.close()
             async with batch_client(nodes, settings):
                 leader = await nodes.leader()
+            # A follower may still be applying the settings, which is no work for the counted orders.
+            for node in nodes.nodes:
+                await nodes.caught_up(node)
             profiles = await _count_batches(turns, leader.address, batches)
     if shutil.which("valgrind"):
         profiles[MACHINE] = _divided(await machine_profile(release, settings, batches[:_BATCHES]), _BATCHES * BATCH)
