@@ -150,12 +150,15 @@ class Player:
 
     async def _children_of(self, process: int) -> tuple[int, int]:
         """What its descendants do, and how far another process has moved the market."""
+        # A child may begin to trade during the look, and even reach the end.  Both results must name the same trader,
+        # or a launcher would learn of the end while it still waits for that child, and its timers would never ring.
+        trader = self._trading_process
         self._asking.add(process)
         try:
-            status = await asyncio.to_thread(self.children.look_at, process, {*self._asking}, self._trading_process)
+            status = await asyncio.to_thread(self.children.look_at, process, {*self._asking}, trader)
         finally:
             self._asking.discard(process)
-        return status, 0 if self._trading_process in (0, process) else self.now_ms
+        return status, 0 if trader in (0, process) else self.now_ms
 
     async def _advance_for(self, process: int, goal_ms: int) -> Advanced:
         if self._trading_process not in (0, process):
