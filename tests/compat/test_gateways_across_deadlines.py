@@ -29,6 +29,7 @@ LEVELS = {
     "0.7.0": Levels(7, 11),
     "0.8.0": Levels(7, 11),
     "0.9.0": Levels(7, 12),
+    "0.10.0": Levels(8, 13),
 }
 NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
 

@@ -67,7 +67,8 @@ def clone(tmp_path):
 
 
 def tags_in(clone):
-    listed = subprocess.check_output(["git", "tag", "--format=%(refname:short) %(objectname)"], cwd=clone, text=True)
+    command = ["git", "tag", "--sort=version:refname", "--format=%(refname:short) %(objectname)"]
+    listed = subprocess.check_output(command, cwd=clone, text=True)
     return dict(line.split() for line in listed.splitlines())
 
 

@@ -5,14 +5,20 @@ from contextlib import asynccontextmanager
 import pytest
 from running_nodes import acme_client, certificates_for, cluster_of, started, upgrade
 from tests.integration.link_process import links_to
-from tests.integration.test_rolling_upgrade import LEVELS, NEWEST, agree, raised, run_as_operator, trading
+from tests.integration.test_rolling_upgrade import (
+    LAST_WITH_LOWER_LEVEL,
+    LEVELS,
+    agree,
+    raised,
+    run_as_operator,
+    trading,
+)
 
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = pytest.mark.nightly
 
-#: The last release from which the upgrade raises the level.
-RELEASE = [release for release, levels in LEVELS.items() if levels != NEWEST][-1]
+RELEASE = LAST_WITH_LOWER_LEVEL
 ROUND_TRIP_S = 0.08
 BATCH_SIZE = 200
 

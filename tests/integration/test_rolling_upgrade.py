@@ -12,7 +12,7 @@ import re
 import shutil
 import time
 from collections.abc import Awaitable, Callable
-from itertools import cycle
+from itertools import cycle, product
 
 import grpc
 import msgspec
@@ -64,7 +64,10 @@ LEVELS = {
     "0.7.0": Levels(7, 11),
     "0.8.0": Levels(7, 11),
     "0.9.0": Levels(7, 12),
+    "0.10.0": Levels(8, 13),
 }
+#: The last release from which an upgrade raises the level.
+LAST_WITH_LOWER_LEVEL = [release for release, levels in LEVELS.items() if levels != NEWEST][-1]
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
 PAUSE_S = 0.02
@@ -673,16 +676,16 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
     assert supported[0] == OLDEST_RELEASE
 
 
+UPGRADES = [
+    *product(["0.10.0", "0.9.0"], ["leader first", "leader last"]),
+    *zip(["0.8.0", "0.7.0", "0.6.0"], cycle(["leader first", "leader last"])),
+    *zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"])),
+]
+UPGRADES_IN_CI = [("0.10.0", "leader first"), (LAST_WITH_LOWER_LEVEL, "leader last")]
+
+
 @pytest.mark.parametrize(
-    ("release", "order"),
-    [
-        ("0.9.0", "leader first"),
-        # The last release from which the upgrade raises the level.
-        ("0.8.0", "leader last"),
-        *nightly([("0.9.0", "leader last"), ("0.8.0", "leader first")]),
-        *nightly([("0.7.0", "leader last"), ("0.6.0", "leader first")]),
-        *nightly(zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"]))),
-    ],
+    ("release", "order"), [*UPGRADES_IN_CI, *nightly(case for case in UPGRADES if case not in UPGRADES_IN_CI)]
 )
 async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):
     program, before = sources_of(release), LEVELS[release]
