@@ -149,6 +149,36 @@ def test_the_marketplace(examples, tmp_path):
         assert market.wait(TIMEOUT_S) == 0
 
 
+@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.10.0")), indirect=True)
+def test_the_market_on_flask(examples, tmp_path):
+    require_packages("flask")
+    with Exchange(tmp_path) as exchange:
+        exchange.start_node("--id a --data-dir a --bootstrap")
+        must(exchange.call("asset add GOLD --decimals 0"))
+        must(exchange.call("asset add SWORD --decimals 0"))
+        must(exchange.call("instrument add SWORD --tick 1 --lot 1 --base SWORD --quote GOLD"))
+        must(exchange.call("deposit 1 SWORD 5"))
+        must(exchange.call("deposit 2 GOLD 100"))
+        flask = ["env", f"MATCHENGINE_ADDRESSES={exchange.address}", sys.executable, "-m", "flask"]
+        server = exchange.start(f"--app {examples / 'flask_market.py'} run --port {ports_of([exchange.web])}", flask)
+
+        def call(method, path):
+            responses = []
+
+            def is_answered():
+                responses.append(get(exchange.web, path, method))
+                return responses[-1][0] != 503
+
+            exchange.until(is_answered, server)
+            return json.loads(responses[-1][1])
+
+        terms = "symbol=SWORD&quantity=1&price=25"
+        assert call("PUT", f"/accounts/1/orders/offer/sell?{terms}") == {"filled": "0"}
+        for _ in range(2):
+            assert call("PUT", f"/accounts/2/orders/bid/buy?{terms}") == {"filled": "1"}
+        assert call("GET", "/accounts/2/balances") == {"GOLD": "75", "SWORD": "1"}
+
+
 def ports_of(addresses):
     return " ".join(address.partition(":")[2] for address in addresses)
 

@@ -13,8 +13,10 @@ from bank_tellers import NODE_MODULES
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
+from git_history import RELEASES, program_at, releases_since
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
+from tiers import nightly
 
 pytestmark = [
     pytest.mark.ci,
@@ -58,11 +60,19 @@ def order_in_guide():
     return order_id, f"id={order_id} created={created_ms}; {buy}"
 
 
-async def start_buyer(stack, commands):
+@pytest.fixture(params=["today", *nightly(releases_since("0.10.0"))])
+def checkout(request, tmp_path_factory):
+    """The example of a release, which loads that release's protocol, has to keep working too."""
+    if request.param in RELEASES:
+        return program_at(RELEASES[request.param], tmp_path_factory, ".")
+    return ROOT
+
+
+async def start_buyer(stack, checkout, commands):
     """Runs the guide's commands; the result returns the next lines of their output, sorted."""
     environment = os.environ | {"NODE_PATH": str(NODE_MODULES)}
     process = await asyncio.create_subprocess_exec(
-        "bash", "-ec", commands, cwd=ROOT, env=environment, stdout=subprocess.PIPE, start_new_session=True
+        "bash", "-ec", commands, cwd=checkout, env=environment, stdout=subprocess.PIPE, start_new_session=True
     )
     stack.push_async_callback(process.communicate)
     stack.callback(os.killpg, process.pid, signal.SIGKILL)
@@ -84,7 +94,7 @@ async def open_market(client):
     await client.new_order("SWORD", BUY, "1", "25.00", account=2, cl_ord_id="before")
 
 
-async def test_an_order_is_placed_once_through_a_killed_leader_and_from_a_second_process(tmp_path):
+async def test_an_order_is_placed_once_through_a_killed_leader_and_from_a_second_process(tmp_path, checkout):
     async with AsyncExitStack() as stack:
         cluster = LocalCluster(3, tmp_path)
         stack.push_async_callback(cluster.stop)
@@ -106,14 +116,14 @@ async def test_an_order_is_placed_once_through_a_killed_leader_and_from_a_second
         order_id, buy = order_in_guide()
         commands = buy.replace(ADDRESS_IN_GUIDE, addresses)
 
-        first = await start_buyer(stack, commands)
+        first = await start_buyer(stack, checkout, commands)
         assert await first(1) == ["fill before 1 25.00"]
         relay.may_submit.set()
         bought = [f"fill {order_id} 1 25.00", "order 3"]
         assert await first(2) == bought
         assert relay.has_killed
 
-        second = await start_buyer(stack, commands)
+        second = await start_buyer(stack, checkout, commands)
         assert await second(3) == sorted(["fill before 1 25.00", *bought])
         await client.new_order("SWORD", BUY, "1", "25.00", account=2, cl_ord_id="after")
         assert await first(1) == await second(1) == ["fill after 1 25.00"]
