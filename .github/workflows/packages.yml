@@ -75,7 +75,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     defaults:
       run:
         # Naming the shell turns on pipefail.
@@ -90,3 +90,15 @@ jobs:
           name: image-${{ matrix.runner }}
           path: matchengine-image.tar.gz
           if-no-files-found: error
+      # Compose has to build the image itself, as at a user's first start.
+      - run: docker image rm matchengine
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - run: make venv PYTHON=python3.13
+      - name: Run ops/compose.yaml with real containers
+        run: >-
+          .venv/bin/python -m pytest -m "" --no-skips
+          tests/integration/test_compose.py::test_the_containers_come_up_and_there_is_a_market
+        env:
+          MATCHENGINE_CONTAINERS: "1"
