@@ -80,7 +80,7 @@ def set_up_services(root):
         block_with("node=nodeA").changed({"10.0.0.1": "127.0.0.1"}).text,
         "systemctl enable matchengine@nodeA",
         START_NODE,
-        without(block_with("instrument add").changed(ONE_NODE), "member add"),
+        block_with("instrument add").changed(ONE_NODE).text,
         without(block_with("/web.env").changed(ONE_NODE | {" --now": "", "10.0.1.2": "127.0.0.1"}), "https", "nginx"),
         f"({block_with('runuser -u matchengine').text}) >key.txt",
         STOP_NODE,

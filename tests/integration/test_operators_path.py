@@ -43,7 +43,7 @@ NGINX = ROOT / "build/nginx/usr"
     CONFIGURE,
     FOUND,
     START,
-    ADD_MEMBERS,
+    OPEN_MARKET,
     WEB,
     SECOND_WEB,
     KEY,
@@ -119,9 +119,9 @@ class Site:
         self.operator = self.machine("operator", "10.0.1.1")
         self.operator.run(CERTIFY.text)
         self.nodes = [self.node(f"node{letter}", host) for letter, host in zip("ABC", HOSTS, strict=True)]
-        for node, block in zip(self.nodes, (FOUND, START, START), strict=True):
-            node.run(block.text)
-        self.operator.run(ADD_MEMBERS.text)
+        for node in self.nodes:
+            node.run(FOUND.text)
+        assert "3 voters, quorum 2; 3 answer" in self.operator.run(OPEN_MARKET.text)
         self.gateway = self.machine("gateway", "10.0.1.2")
         self.gateway.copy_from(self.operator, "certs/web", "certs/https")
         install_nginx(self.gateway)
