@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
@@ -11,7 +12,8 @@ from matchengine.replication.contracts.backend import Done, EngineStatus, Failur
 from matchengine.replication.contracts.state_machine import Interruptible, StateMachine, finish
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
-from matchengine.replication.raft.types import Configuration, Entry, Role, Server
+from matchengine.replication.raft.types import NO_DEBT, Configuration, Entry, Role, Server
+from matchengine.replication.replica.applied_terms import AppliedTerms
 from matchengine.util.answers import from_chunks
 
 
@@ -40,6 +42,9 @@ class MemoryBackend:
     has_founded = False
     cluster_id = ""
     machine_is_readable = True
+    debt = NO_DEBT
+    data_dir = SimpleNamespace(is_lone_founder=False)
+    applied_terms = AppliedTerms()
 
     def __init__(self, log: MemoryLog, config: NodeConfig, listener: Listener) -> None:
         self.log = log

@@ -85,8 +85,8 @@ def status(
     command prints one object per line.
 
     The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
-    no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock or cannot take
-    a snapshot, if commits have stopped, or if journal entries are lost.
+    no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock, cannot take
+    a snapshot or has lost files of its log, if commits have stopped, or if journal entries are lost.
 
     Parameters
     ----------
@@ -307,6 +307,7 @@ def _verdict(found: ClusterStatus) -> int:
         "that do not follow the leader": found.cut_off,
         "with a wrong clock": [node for node in found.voters if has_wrong_clock(node)],
         "that cannot take a snapshot": [node for node in found.voters if node.snapshot_fault],
+        "that have lost files of their log": [node for node in found.voters if node.log_fault],
     }
     for trouble, voters in troubled.items():
         if voters:
@@ -483,7 +484,8 @@ def troubles_of(found: ClusterStatus) -> list[str]:
 
 def is_new(node: MemberStatus) -> bool:
     """Whether the node answers with an empty log, and no leader is known to have it as a member."""
-    return node.answers and node.suffrage is MemberSuffrage.UNKNOWN and not (node.last_index or node.applied_index)
+    is_empty = not (node.last_index or node.applied_index)
+    return node.answers and node.suffrage is MemberSuffrage.UNKNOWN and is_empty and not node.awaited_voters
 
 
 def _troubles(node: MemberStatus) -> list[str]:
@@ -502,15 +504,10 @@ def _troubles(node: MemberStatus) -> list[str]:
         texts.append(_stall_text(node))
     if node.lag is not None and node.lag > FAR_BEHIND:
         texts.append(f"{node.lag:,} entries behind; check its CPU time and its disk, and its log for a snapshot")
-    if is_new(node):
-        texts.append(
-            "belongs to no cluster, because its data directory is new; check --data-dir, "
-            "or create a cluster with --bootstrap, or add the node to one with `matchengine member add`"
-        )
-    elif node.role in _STANDING:
-        texts.append("asks for votes and gets no majority; check the network between it and the others")
-    elif not node.hears_leader:
-        texts.append("hears no leader; check the network between this node and the leader")
+    if node.log_fault:
+        texts.append(node.log_fault)
+    if why := _why_without_leader(node):
+        texts.append(why)
     if has_wrong_clock(node):
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
@@ -520,6 +517,24 @@ def _troubles(node: MemberStatus) -> list[str]:
         own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
         texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
     return texts
+
+
+def _why_without_leader(node: MemberStatus) -> str:
+    """Why the node follows no leader, with the remedy; ``""`` if it follows one."""
+    if node.awaited_voters:
+        return (
+            "started without data, and cannot help to elect a leader until more of these voters answer it: "
+            f"{', '.join(node.awaited_voters)}; start them, or if they are lost for good, recover from a survivor "
+            "(docs/guides/recovery.md)"
+        )
+    if is_new(node):
+        return (
+            "belongs to no cluster, because its data directory is new; check --data-dir, "
+            "or create a cluster with --bootstrap, or add the node to one with `matchengine member add`"
+        )
+    if node.role in _STANDING:
+        return "asks for votes and gets no majority; check the network between it and the others"
+    return "" if node.hears_leader else "hears no leader; check the network between this node and the leader"
 
 
 def _stall_text(node: MemberStatus) -> str:

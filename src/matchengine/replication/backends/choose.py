@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Protocol
 
 from matchengine.replication.backends.hashicorp.hashicorp_backend import HashicorpBackend
 from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
@@ -13,13 +14,28 @@ from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Backend, BackendName, Listener
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.storage.data_dir import is_used
+from matchengine.replication.replica.applied_terms import AppliedTerms
+from matchengine.replication.storage.data_dir import DataDir, is_used
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.util.bind_errors import reserve
 
 
-def make_backend(config: NodeConfig, machine: StateMachine, listener: Listener, links: PeerLinks) -> Backend:
+class NodeBackend(Backend, Protocol):
+    """A backend with what the host needs of its data directory, once it is open."""
+
+    @property
+    def data_dir(self) -> DataDir:
+        """The directory.  While it says that the node is a lone founder, the backend refuses all peers."""
+        ...
+
+    @property
+    def applied_terms(self) -> AppliedTerms:
+        """What the node has applied, also before its start."""
+        ...
+
+
+def make_backend(config: NodeConfig, machine: StateMachine, listener: Listener, links: PeerLinks) -> NodeBackend:
     """The backend named in ``config``, not yet open; ``links`` has the certificate that peers will see."""
     if config.engine == BackendName.HASHICORP:
         return HashicorpBackend(config, machine, listener, links.tls)

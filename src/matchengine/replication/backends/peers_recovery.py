@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import logging
 
+from matchengine.errors import StorageError
 from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.config import NodeConfig, check_address
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Configuration, Restored, Server, Suffrage
 from matchengine.replication.replica.recovery import last_position, recover
+from matchengine.replication.storage.data_dir import DataDir
+from matchengine.replication.storage.files import advice
+from matchengine.replication.storage.halt_mark import remove_halt_mark
 
 logger = logging.getLogger(__name__)
 
@@ -28,8 +32,19 @@ def recover_if_asked(files: NodeFiles, config: NodeConfig, machine: StateMachine
     except ValueError as error:
         raise files.peers.refusal(str(error)) from error
     _warn(files, forced, restored, config)
-    files.finish_recovery(recover(restored, forced, machine, files.snapshots))
+    snapshot = recover(restored, forced, machine, files.snapshots)
+    _choose_this_history(files.data_dir)
+    files.finish_recovery(snapshot)
     logger.warning("recovery: done; the file is now %(path)s", {"path": files.peers.applied_path})
+
+
+def _choose_this_history(data_dir: DataDir) -> None:
+    """The operator has decided for this node, so the members of another history must no longer keep it stopped."""
+    try:
+        data_dir.keep_lone_founder(is_lone=False)
+        remove_halt_mark(data_dir)
+    except OSError as error:
+        raise StorageError(f"recovering {data_dir.path}: {error}; {advice(error)}") from error
 
 
 def _warn(files: NodeFiles, forced: Configuration, restored: Restored, config: NodeConfig) -> None:

@@ -89,6 +89,10 @@ class MemberStatus(msgspec.Struct, frozen=True):
     #: What the leader is sending to the node meanwhile, if a slow link would need that long for it.
     gets_snapshot: bool = False
     gets_entry_bytes: int = 0
+    #: The ids of the voters that a node which started without data waits for, before it helps to elect a leader.
+    awaited_voters: tuple[str, ...] = ()
+    #: Says which files of the node's log are lost, or is empty.
+    log_fault: str = ""
 
     @property
     def answers(self) -> bool:
@@ -402,6 +406,8 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         authority_ends_at=status.authority_ends_at,
         snapshot_fault=status.snapshot_fault,
         commit_stall_ms=status.commit_stall_ms,
+        awaited_voters=tuple(status.awaited_voters),
+        log_fault=status.log_fault,
     )
 
 

@@ -22,7 +22,7 @@ from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
-from matchengine.replication.raft.types import Index, Role, ServerId
+from matchengine.replication.raft.types import Index, Position, Role, Server, ServerId, Term
 from matchengine.util.answers import Answer
 from matchengine.util.histogram import Histogram
 
@@ -105,6 +105,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     the backend ``matchengine`` reports ``syncs`` (the durations of all log syncs), ``peers`` (the leader's view of its
     followers), ``durable_index`` (the last entry on disk) and, with a metrics port, ``log`` and ``traffic``.
     ``snapshot_fault`` names the field that no snapshot can hold, while the log grows for that reason; else it is empty.
+    ``log_fault`` says which files of the log are lost, and the remedy, while they could not be written again.
     """
 
     address: str
@@ -118,6 +119,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     log: LogFigures | None = None
     traffic: Mapping[ServerId, PeerTraffic] = {}
     snapshot_fault: str = ""
+    log_fault: str = ""
 
 
 class Listener(Protocol):
@@ -139,6 +141,18 @@ class Listener(Protocol):
 
         If not, the backend asks again after further entries, until the owner agrees or takes a snapshot itself.
         """
+        ...
+
+    def called_by(self, caller: Server) -> None:
+        """A peer has sent a Raft request while this server has a debt, or is a lone founder; its id may be empty."""
+        ...
+
+    def vet_leader(self, leader: Server, proceed: Callable[[], None]) -> None:
+        """A leader's snapshot is about to replace the state.  The owner calls ``proceed()``, or stops the backend."""
+        ...
+
+    def contradicted(self, difference: str) -> None:
+        """A leader lacks an entry that this server has applied, as ``difference`` says; the owner stops the backend."""
         ...
 
     def stopped(self, error: Exception) -> None:
@@ -242,6 +256,15 @@ class Backend(Protocol):
     @property
     def has_founded(self) -> bool:
         """Whether this node has founded a cluster that has no command yet; known before the backend ever leads."""
+        ...
+
+    @property
+    def debt(self) -> Position:
+        """What the server owes after a start with an empty directory; see ``raft/debt.py``."""
+        ...
+
+    def owe(self, debt: Position, term: Term) -> None:
+        """Record the debt that was unknown, and count the vote in ``term`` as spent; or lower a known debt."""
         ...
 
     @property

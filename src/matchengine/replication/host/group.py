@@ -11,6 +11,7 @@ import logging
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from functools import partial
+from pathlib import Path
 from time import perf_counter
 from typing import Any, TypeVar
 
@@ -26,14 +27,17 @@ from matchengine.replication.contracts.backend import Done, EngineStatus, Failur
 from matchengine.replication.contracts.program_context import ContextFree, ProgramContext, in_context
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.contracts.step_timer import StepTimer
+from matchengine.replication.host.applied_watch import AppliedWatch
 from matchengine.replication.host.clock_watch import ClockWatch, GivenClock
 from matchengine.replication.host.diverged_mark import require_unmarked
 from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.first_contact import FirstContact
 from matchengine.replication.host.leadership_callbacks import LeadershipCallbacks
 from matchengine.replication.host.link_probes import LinkProbes
+from matchengine.replication.host.lone_founder import LoneFounder
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import RUNNING_LOOP, LeaderReader, ask_snapshot_turn, settler
+from matchengine.replication.host.recalling import Recalling
 from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.host.snapshot_pause import expected_pause_s
 from matchengine.replication.host.snapshot_turns import SnapshotTurns
@@ -46,6 +50,7 @@ from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, Server, ServerId, Term
 from matchengine.replication.sessions import SessionCommand, SessionMachine
 from matchengine.replication.sessions.costs import CommandCosts
+from matchengine.replication.storage.halt_mark import mark_halted, require_not_halted
 from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.util.shielding import shield
 
@@ -98,6 +103,9 @@ class Group:
         self.snapshot_turns = SnapshotTurns(
             self, partial(expected_pause_s, self.machine, measurements), partial(ask_snapshot_turn, self.links)
         )
+        self.recalling = Recalling(self)
+        self.lone_founder = LoneFounder(self, self._halt)
+        self._applied_watch = AppliedWatch(self, self._halt)
         self.backend = make_backend(config, machine, self, self.links)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         self.backlog = Backlog()
@@ -129,13 +137,19 @@ class Group:
 
     async def open(self) -> None:
         """Open the data directory, and take part in the cluster."""
+        directory = Path(self.config.data_dir).absolute()  # noqa: ASYNC240 - it reads no file
+        logger.info("node %(node)s keeps its data in %(path)s", {"node": self.config.id, "path": directory})
         await asyncio.to_thread(require_unmarked, self.config)
+        await asyncio.to_thread(require_not_halted, directory)
         await self.backend.open()
         self.has_opened = True
         self.callbacks.open()
 
     def tasks(self) -> Iterator[Coroutine[Any, Any, None]]:
         """What has to run beside the open group, until it is cancelled."""
+        yield self.recalling.keep_asking()
+        yield self.lone_founder.keep_checking()
+        yield self._applied_watch.keep_writing()
         if isinstance(self.machine, SessionMachine):
             yield keep_identity(self.machine, self.backend)
             yield self.replica_check.keep_hashing()
@@ -158,12 +172,16 @@ class Group:
     def _stop(self, error: Exception) -> None:
         self.backend.stop(error)
 
+    def _halt(self, message: str) -> None:
+        self._stop(mark_halted(self.backend.data_dir, message))
+
     async def close(self) -> None:
         """Close the channels to peers, and the data directory."""
         self.callbacks.close()
         try:
             await self._reader.close()
             await self.first_contact.close()
+            await self._applied_watch.close()
         finally:
             try:
                 await self.backend.close()
@@ -179,6 +197,25 @@ class Group:
     def may_snapshot(self, entries: int, size_bytes: int) -> bool:
         """See :class:`contracts.backend.Listener`."""
         return self.snapshot_turns.may_snapshot(entries, size_bytes)
+
+    def called_by(self, caller: Server) -> None:
+        """See :class:`contracts.backend.Listener`."""
+        if not caller.address:
+            return
+        # Old versions of HashiCorp Raft announce no id.
+        named = Server(caller.id or caller.address, caller.address)
+        if self.lone_founder.is_lone:
+            self.lone_founder.called_by(named)
+        else:
+            self.recalling.called_by(named)
+
+    def vet_leader(self, leader: Server, proceed: Callable[[], None]) -> None:
+        """See :class:`contracts.backend.Listener`."""
+        self._applied_watch.vet_leader(leader, proceed)
+
+    def contradicted(self, difference: str) -> None:
+        """See :class:`contracts.backend.Listener`."""
+        self._applied_watch.contradicted(difference)
 
     def stopped(self, error: Exception) -> None:
         """See :class:`contracts.backend.Listener`."""
@@ -254,9 +291,10 @@ class Group:
         Raises RefusedError if a new server's version is too old for the cluster's feature level.
         """
         self._send_waiting()
-        return await self.feature_levels.change_membership(
-            change, lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done))
-        )
+        async with self.lone_founder.changing(change):
+            return await self.feature_levels.change_membership(
+                change, lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done))
+            )
 
     async def transfer_leadership(self, target: str | None = None) -> None:
         """Transfer leadership to ``target``, or by default to the most up-to-date voter."""

@@ -31,6 +31,7 @@ from matchengine.v1.cluster_pb2 import (
     SnapshotTurnRequest,
     SnapshotTurnResponse,
     StatusRequest,
+    StatusResponse,
 )
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2
@@ -262,10 +263,17 @@ async def ask_snapshot_turn(
     return response
 
 
+async def ask_status(channel: grpc.aio.Channel, timeout_s: float) -> StatusResponse | None:
+    """The status of the node at the other end of ``channel``; None if it has no such method, or does not answer."""
+    try:
+        status: StatusResponse = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
+    except BROKEN:
+        raise_if_cancelled()
+        return None
+    return status
+
+
 async def ask_order_entry(links: PeerLinks, server: Server, timeout_s: float) -> str:
     """The address for binary order entry of ``server``; "" if it has none or does not answer in time."""
-    try:
-        status = await ClusterStub(links.to(server).urgent).Status(StatusRequest(), timeout=timeout_s)
-    except grpc.aio.AioRpcError:
-        return ""
-    return str(status.order_entry)
+    status = await ask_status(links.to(server).urgent, timeout_s)
+    return "" if status is None else status.order_entry

@@ -61,13 +61,18 @@ class Candidacy:
             return f"{why}: asks the voters whether to stand for election"
         if core.write_hangs:
             return f"{why}: does not stand, its disk has finished no write for {core.ms(core.disk_stall)} ms"
+        if core.log.last < core.debt:
+            return f"{why}: does not stand, it started without data and has not caught up"
         return f"{why}: does not stand, it is not a voter"
 
     @property
     def is_electable(self) -> bool:
-        """Whether the configuration lets this server stand for election, and its disk has not stalled."""
+        """Whether the configuration lets this server stand for election, and nothing else keeps it from leading."""
+        core = self._core
+        # A log that is catching up may list this server as the only voter, so nobody else would refuse it.
+        has_paid_debt = core.log.last >= core.debt
         # With a stalled disk the server could neither persist its vote nor, as leader, count itself towards a commit.
-        return self._core.membership.may_stand(self._core.id) and not self._core.write_hangs
+        return core.membership.may_stand(core.id) and has_paid_debt and not core.write_hangs
 
     # --- pre-vote --------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from matchengine.replication.raft.outbox import Outbox
 from matchengine.replication.raft.pace import Pace
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig, Ticks
-from matchengine.replication.raft.types import HardState, Index, Restored, Role, ServerId, SnapshotMeta, Term
+from matchengine.replication.raft.types import HardState, Index, Position, Restored, Role, ServerId, SnapshotMeta, Term
 from matchengine.replication.raft.writes import Writes
 
 
@@ -42,6 +42,8 @@ class Core:
         self.outbox = Outbox()
         self.term = restored.hard_state.term
         self.voted_for = restored.hard_state.voted_for
+        #: See ``debt.py``.
+        self.debt = restored.hard_state.debt
         self.role = Role.FOLLOWER
         self.leader_id: ServerId = ""
         self.leader_address = ""
@@ -72,7 +74,7 @@ class Core:
     # --- term, vote, role ------------------------------------------------------------------
 
     def _adopt(self, term: Term, voted_for: ServerId) -> None:
-        self.writes.save(HardState(term, voted_for), new_term=term != self.term)
+        self.writes.save(HardState(term, voted_for, self.debt), new_term=term != self.term)
         if term != self.term:
             self.leader_of_term = ""  # the new term has no leader that we know of
         self.term = term
@@ -111,6 +113,11 @@ class Core:
     def vote(self, candidate: ServerId) -> None:
         """Vote for ``candidate`` in the current term."""
         self._adopt(self.term, candidate)
+
+    def owe(self, debt: Position, term: Term, voted_for: ServerId) -> None:
+        """Record a debt, in one write with term and vote."""
+        self.debt = debt
+        self._adopt(term, voted_for)
 
     def become_pre_candidate(self) -> None:
         """Begin a pre-vote, which stays in the current term."""
@@ -228,6 +235,16 @@ class Core:
         """Fail a call that violates the protocol, and count the violation."""
         self.contradictions += 1
         self.outbox.fail(token, error)
+
+    def refuse_history(self, token: int, index: Index, term: Term) -> None:
+        """Fail the call of a leader whose entry contradicts a committed one, and have the driver stop this server."""
+        # Leader completeness (section 5.4) rules this out.  It can still happen, for example if a server was started
+        # from an old copy of its disk.  This server may then be the last one that has the committed entries.
+        self.contradict(token, f"entry {index} is committed here with another term")
+        self.outbox.contradiction = (
+            f"leader {self.leader_id} has entry {index} with term {term}, "
+            "but that entry or an earlier one is committed here with another term"
+        )
 
     def next_session(self) -> int:
         """A new number for a replication session."""

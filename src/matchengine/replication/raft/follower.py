@@ -1,6 +1,6 @@
 """How a follower answers AppendEntries (section 5.3).
 
-Rules of this file.  A committed entry is never replaced: an append that would do so is refused as a protocol violation.
+Rules of this file.  A committed entry is never replaced: an append that would do so is refused, and stops the server.
 The commit index follows ``leader_commit`` only as far as this request proves that the logs match.
 """
 
@@ -10,7 +10,7 @@ from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.membership import configurations_in
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse, Received
 from matchengine.replication.raft.terms import follow_sender
-from matchengine.replication.raft.types import Entry, EntryType, Index
+from matchengine.replication.raft.types import Entry, EntryType, Index, Term
 
 #: The entry types that a follower accepts.  The deprecated peer types of HashiCorp Raft's protocol before version 3 are
 #: left out: no cluster that we can join writes them.
@@ -41,16 +41,17 @@ def _receive_entries(core: Core, token: int, request: AppendEntries) -> None:
         core.contradict(token, str(error))
         return
     if not _agrees(core, request):
+        if log.contradicts_committed(request.prev_log_index, request.prev_log_term):
+            core.refuse_history(token, request.prev_log_index, request.prev_log_term)
+            return
         # ``no_retry_backoff`` is set: the leader may send earlier entries at once.
         core.respond(token, AppendEntriesResponse(core.term, last, False, True))
         return
     conflict = _first_conflict(core, request)
     #: The request proves that our log matches the leader's up to this index; later entries may be an older leader's.
     proven = request.prev_log_index + len(request.entries)
-    if conflict and conflict <= log.commit:
-        # Leader completeness (section 5.4) rules this out.  It can still happen, for example if a server lost its disk
-        # or a quorum was not a real majority.
-        core.contradict(token, f"entry {conflict} is committed here with another term")
+    if conflict and log.contradicts_committed(conflict, _term_at(request, conflict)):
+        core.refuse_history(token, conflict, _term_at(request, conflict))
         return
     if core.is_flooded and proven > log.last_index:
         # Backpressure: fail the call as if it had been lost, so that the leader retries with backoff while heartbeats
@@ -117,6 +118,12 @@ def _first_conflict(core: Core, request: AppendEntries) -> Index:
         if not log.may_hold(entry.index, entry.term):
             return entry.index
     return 0
+
+
+def _term_at(request: AppendEntries, index: Index) -> Term:
+    """The leader's term at ``index``, which is ``prev_log_index`` or the index of one of the entries."""
+    offset = index - request.prev_log_index
+    return request.entries[offset - 1].term if offset else request.prev_log_term
 
 
 def _after(entries: tuple[Entry, ...], index: Index) -> tuple[Entry, ...]:

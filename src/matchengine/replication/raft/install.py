@@ -58,9 +58,12 @@ class Installer:
         except ValueError as error:
             core.contradict(token, f"snapshot {snapshot.index}: {error}")
             return
-        if snapshot.index <= core.log.commit:
+        if core.log.contradicts_committed(snapshot.index, snapshot.term):
+            core.refuse_history(token, snapshot.index, snapshot.term)
+        elif snapshot.index <= core.log.commit:
             # Restoring this snapshot could roll the state machine back, and undo results that clients have seen.
-            self._answer_stale(token, request)
+            # Refusing it would make the leader resend it forever.
+            self._answer(token, success=True)
         elif not self._gives_way(request):
             core.outbox.fail(token, "another snapshot is being installed")
         else:
@@ -94,7 +97,7 @@ class Installer:
         elif request.term < core.term:
             self._answer(token, success=False)
         elif request.snapshot.index <= core.log.commit:
-            self._answer_stale(token, request)
+            self._consider(token, request)
         else:
             # The transfer counts as contact with the leader, so that no election starts right after a long transfer.
             core.hear()
@@ -129,13 +132,6 @@ class Installer:
             self._written = False
             # The term may have advanced since.  A deposed leader will step down on seeing it, which is correct.
             self._answer(running.token, success=True)
-
-    def _answer_stale(self, token: int, request: InstallSnapshot) -> None:
-        """Respond to a snapshot at or below our commit index: success, unless its term conflicts with our log."""
-        snapshot = request.snapshot
-        # A compacted entry was committed, so it is assumed to match the leader's unless the terms rule that out.
-        # Refusing would make the leader resend the same snapshot forever.
-        self._answer(token, success=self._core.log.may_hold(snapshot.index, snapshot.term))
 
     def _answer(self, token: int, *, success: bool) -> None:
         self._core.respond(token, InstallSnapshotResponse(self._core.term, success))

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 
 from matchengine.replication.raft.settings import RaftConfig
-from matchengine.replication.raft.types import Entry, Index, Restored, SnapshotMeta, Term
+from matchengine.replication.raft.types import Entry, Index, Position, Restored, SnapshotMeta, Term
 
 #: Limits for one batch of entries to apply, and for the number of batches outstanding at the state machine.  Small
 #: batches let the node's thread serve the network in between.
@@ -25,6 +25,7 @@ class RaftLog:
     """The entries from ``first_index`` to ``last_index``, and the newest snapshot, which covers all earlier ones."""
 
     __slots__ = (
+        "_applied_before",
         "_base",
         "_base_term",
         "_entries",
@@ -67,6 +68,10 @@ class RaftLog:
         self.unapplied_bytes = 0
         #: The last index of each batch that is being applied.
         self._unapplied: deque[Index] = deque()
+        #: Up to here, entries were applied before the start.  They are committed, although ``commit`` begins below.
+        self._applied_before: Index = 0
+        if restored.applied is not None and self.matches(restored.applied.index, restored.applied.term):
+            self._applied_before = restored.applied.index
 
     def _term_before_first(self) -> Term | None:
         if self._base == 0:
@@ -116,6 +121,18 @@ class RaftLog:
         if known is not None or index > self._base:
             return known == term
         return term <= (self._entries[0].term if self._base_term is None else self._base_term)
+
+    def contradicts_committed(self, index: Index, term: Term) -> bool:
+        """Whether a log that has this entry must lack one that is known here to be committed."""
+        committed = max(self.commit, self._applied_before)
+        if index <= committed:
+            return not self.may_hold(index, term)
+        return term < (self.term(committed) or 0)
+
+    @property
+    def last(self) -> Position:
+        """The position of the last entry."""
+        return Position(self.last_term, self.last_index)
 
     def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
         """Whether a log with this last entry is at least as up to date as ours (section 5.4.1)."""

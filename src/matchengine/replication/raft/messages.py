@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from matchengine.replication.raft.types import Entry, Index, ServerId, SnapshotMeta, Term
+from matchengine.replication.raft.types import Entry, Index, Position, ServerId, SnapshotMeta, Term
 
 
 class AppendEntries(msgspec.Struct, frozen=True, gc=False):
@@ -181,6 +181,13 @@ class SnapshotFailed(msgspec.Struct, frozen=True, gc=False):
     """Our own state machine failed to take the requested snapshot, and may keep failing for a long time."""
 
 
+class Recalled(msgspec.Struct, frozen=True, gc=False):
+    """The other voters have reported this best last entry and this highest term; see ``recall.py``."""
+
+    debt: Position
+    term: Term
+
+
 Event: TypeAlias = (
-    Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken | SnapshotFailed
+    Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken | SnapshotFailed | Recalled
 )

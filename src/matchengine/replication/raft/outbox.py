@@ -35,6 +35,7 @@ class Outbox:
     __slots__ = (
         "_held",
         "accepted",
+        "contradiction",
         "done",
         "notices",
         "reads",
@@ -60,6 +61,7 @@ class Outbox:
         self.restore: SnapshotMeta | None = None
         self.wants_snapshot = False
         self.notices: list[str] = []
+        self.contradiction = ""
 
     def clear(self) -> None:
         """The driver has taken everything that was ready; held messages stay."""
@@ -73,6 +75,7 @@ class Outbox:
         self.receive = self.restore = None
         self.wants_snapshot = False
         self.notices.clear()
+        self.contradiction = ""
 
     @property
     def is_empty(self) -> bool:

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 from matchengine.replication.raft.candidacy import Candidacy
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.core import Core, Rng
+from matchengine.replication.raft.debt import Debt
 from matchengine.replication.raft.follower import receive_append
 from matchengine.replication.raft.install import Installer
 from matchengine.replication.raft.leadership import Leadership
@@ -25,6 +26,7 @@ from matchengine.replication.raft.messages import (
     Event,
     InstallSnapshot,
     InstallSnapshotResponse,
+    Recalled,
     Received,
     RequestPreVote,
     RequestPreVoteResponse,
@@ -87,6 +89,7 @@ class Raft:
         self._core = Core(config, restored, rng)
         self._candidacy = Candidacy(self._core)
         self._installer = Installer(self._core)
+        self._debt = Debt(self._core)
         self._leadership: Leadership | None = None
         self._ready: Ready | None = None
         #: For how many ticks committed entries have been ready for the state machine.
@@ -102,6 +105,7 @@ class Raft:
                 _handler(SnapshotReceived, self._snapshot_received),
                 _handler(SnapshotTaken, self._snapshot_taken),
                 _handler(SnapshotFailed, self._snapshot_failed),
+                _handler(Recalled, self._debt.recalled),
             )
         )
 
@@ -117,6 +121,7 @@ class Raft:
         core = self._core
         core.now += 1
         core.pace.tick(core.now)
+        self._debt.tick()
         self._apply_waited = self._apply_waited + 1 if core.log.can_apply else 0
         if self._leadership is not None:
             self._leadership.tick()
@@ -170,7 +175,14 @@ class Raft:
     @property
     def _is_apply_due(self) -> bool:
         core = self._core
-        return core.log.can_apply and (self._leadership is not None or not apply_can_wait(core, self._apply_waited))
+        if not core.log.can_apply:
+            return False
+        if self._leadership is not None:
+            return True
+        # The entries were committed in this term at the latest.  If a crash took the term but left the record of what
+        # was applied, a deposed leader could seem to contradict that record.
+        is_term_durable = not core.writes.number_of_term()
+        return is_term_durable and not apply_can_wait(core, self._apply_waited)
 
     def ready(self) -> Ready:
         """What the driver has to do now; the same object until :meth:`advance`."""
@@ -206,6 +218,7 @@ class Raft:
             core.take_soft_state(),
             outbox.wants_snapshot,
             tuple(outbox.notices),
+            outbox.contradiction,
         )
         outbox.clear()
         return ready
@@ -245,6 +258,9 @@ class Raft:
         if event.sender == self._core.id:
             # The sender claims our id.  We would record ourselves as the leader, or grant the sender our own vote.
             self._core.contradict(event.token, f"another server calls itself {event.sender}")
+            return
+        if self._debt.holds_calls:
+            self._debt.hold(event)
             return
         match request:
             case AppendEntries():
@@ -324,6 +340,9 @@ class Raft:
         self._installer.written(event.number)
         if self._leadership is not None:
             self._leadership.written(took)
+        if self._debt.holds_calls:
+            for call in self._debt.written(event.number):
+                self._received(call)
 
     def _applied(self, event: Applied) -> None:
         self._core.log.applied_to(event.index)

@@ -114,3 +114,5 @@ class Ready(msgspec.Struct, frozen=True):
     wants_snapshot: bool = False
     #: Lines for the operator's log, about elections and changes of the timeouts.
     notices: tuple[str, ...] = ()
+    #: Says how a leader contradicts a committed entry.  The server has kept its log, and the driver has to stop it.
+    contradiction: str = ""

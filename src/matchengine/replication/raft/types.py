@@ -7,7 +7,7 @@ term 0 mean "before the log".  Times are integers: nanoseconds since the Unix ep
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -88,15 +88,35 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
         return len(self.data) + len(self.extensions)
 
 
+class Position(NamedTuple):
+    """The term and index of an entry.  The log whose last entry has the greater position is more up to date."""
+
+    term: Term
+    index: Index  # type: ignore[assignment]  # the paper's word hides a method of tuples that nobody needs here
+
+    def contradicts(self, other: Position) -> bool:
+        """Whether no log can have both entries, because terms never decrease within a log."""
+        earlier, later = (self, other) if self < other else (other, self)
+        return earlier.term < later.term and earlier.index >= later.index
+
+
+#: See ``debt.py``.  The unknown debt is above every position, and is never stored.
+NO_DEBT: Final = Position(0, 0)
+UNKNOWN_DEBT: Final = Position(2**64, 0)
+#: In place of a candidate's id: the server may have voted in this term, before it lost its disk.
+SPENT_VOTE: Final = "\0"
+
+
 class HardState(msgspec.Struct, frozen=True, gc=False):
     """The current term and vote, which must be durable before any message that relies on them is sent (figure 2).
 
     ``voted_for`` is the server id that got this node's vote in ``term``, or ``""``.  An unknown candidate that
-    announced no id is recorded by its address (see ``terms.ballot_name``).
+    announced no id is recorded by its address (see ``terms.ballot_name``).  ``debt`` is explained in ``debt.py``.
     """
 
     term: Term = 0
     voted_for: ServerId = ""
+    debt: Position = NO_DEBT
 
 
 class Server(msgspec.Struct, frozen=True, gc=False):
@@ -148,9 +168,11 @@ class Restored(msgspec.Struct, frozen=True):
     """The durable state that storage has found at start, from which ``Raft`` resumes.
 
     ``entries`` are contiguous; either they start at or before ``snapshot.index + 1``, or they
-    are empty.  Storage has already dropped a log that conflicts with the snapshot.
+    are empty.  Storage has already dropped a log that conflicts with the snapshot.  ``applied`` is an entry that the
+    server had applied before this start, if it knows one.
     """
 
     hard_state: HardState = HardState()
     snapshot: SnapshotMeta | None = None
     entries: tuple[Entry, ...] = ()
+    applied: Position | None = None

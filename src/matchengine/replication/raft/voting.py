@@ -13,7 +13,7 @@ from matchengine.replication.raft.messages import (
     RequestVoteResponse,
 )
 from matchengine.replication.raft.terms import ballot_name, enter_if_newer
-from matchengine.replication.raft.types import ServerId
+from matchengine.replication.raft.types import Position, ServerId
 
 Ballot: TypeAlias = RequestVote | RequestPreVote
 
@@ -61,6 +61,8 @@ def _may_disturb(core: Core, candidate: ServerId, request: Ballot, *, override: 
 
 def _deserves_vote(core: Core, candidate: ServerId, request: Ballot) -> bool:
     """Whether the candidate is a voter as far as we can know, and its log as up to date as ours (section 5.4.1)."""
+    if Position(request.last_log_term, request.last_log_index) < core.debt:
+        return False  # the candidate may lack an entry that this server had acknowledged before it lost its disk
     # A server without a configuration has just joined and cannot tell who is a voter, but its vote is still needed.
     is_voter = not core.membership.latest.servers or candidate in core.membership.voters
     return (is_voter or _may_know_better(core, request)) and core.log.is_up_to_date(

@@ -36,7 +36,8 @@ from matchengine.replication.contracts.state_machine import (
 from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.configuration import decode_configuration
-from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, SnapshotMeta, Term
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Position, SnapshotMeta, Term
+from matchengine.replication.replica.applied_terms import AppliedTerms
 from matchengine.replication.replica.contracts import Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.answers import Answer
@@ -80,7 +81,8 @@ class Applier:
     that applying can resume.  ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
     ``may_snapshot`` can postpone a snapshot that is due; see :class:`contracts.backend.Listener`.
 
-    Without a ``timer``, steps are limited only by their amount of work, not by time.
+    Without a ``timer``, steps are limited only by their amount of work, not by time.  ``terms`` is told of all that
+    is applied.
     """
 
     def __init__(
@@ -100,6 +102,7 @@ class Applier:
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
         may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
         timer: StepTimer | None = None,
+        terms: AppliedTerms | None = None,
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
@@ -117,6 +120,7 @@ class Applier:
         self._on_snapshot_fault = on_snapshot_fault
         self._may_snapshot = may_snapshot
         self._timer = timer or StepTimer()
+        self._terms = terms or AppliedTerms()
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
@@ -328,6 +332,7 @@ class Applier:
         self._entries_since_snapshot += len(entries)
         self.applied = entries[-1].index
         self._applied_term = entries[-1].term
+        self._terms.note_entries(entries)
 
     @property
     def _stands_still(self) -> bool:
@@ -532,6 +537,7 @@ class Applier:
         self.restoring = False
         self.applied = meta.index
         self._applied_term = meta.term
+        self._terms.note(Position(meta.term, meta.index))
         self._configuration = meta.configuration
         self._configuration_index = meta.configuration_index
         self._start_counting()

@@ -50,6 +50,7 @@ from matchengine.replication.raft.raft import Raft, Rng, Status
 from matchengine.replication.raft.ready import Accepted, ReadReady, Ready, Refused, Respond, Send, SoftState, Write
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, SnapshotMeta, Term
+from matchengine.replication.replica.applied_terms import AppliedTerms
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.contracts import Clock, Disk, InboundCall, Network, Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
@@ -91,7 +92,8 @@ class Replica:
     ``on_soft_state`` gets role, term and leader after they have changed; it may miss a brief state.  ``on_notice`` gets
     messages for the operator's log, about elections and timeouts.  ``on_stop`` gets the error that stops the server,
     once.  ``on_snapshot_fault`` gets each change of :attr:`snapshot_fault`.  For ``may_snapshot`` see
-    :class:`contracts.backend.Listener`, and for ``timer`` see :class:`Applier`.
+    :class:`contracts.backend.Listener`, and for ``timer`` and ``terms`` see :class:`Applier`.  ``on_contradiction``
+    gets the text of ``Ready.contradiction``, and has to stop the server.
     """
 
     def __init__(
@@ -114,6 +116,8 @@ class Replica:
         on_snapshot_fault: Callable[[str], None] = lambda _: None,
         may_snapshot: Callable[[int, int], bool] = lambda _entries, _size_bytes: True,
         timer: StepTimer | None = None,
+        terms: AppliedTerms | None = None,
+        on_contradiction: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._raft = Raft(config, restored, rng)
         #: The core's state, for observers such as the simulator's invariant checks.  They must not change it.
@@ -125,6 +129,7 @@ class Replica:
         self._on_soft_state = on_soft_state
         self._on_stop = on_stop
         self._on_notice = on_notice
+        self._on_contradiction = on_contradiction
         self._keys = count(1)
         self._tokens = count(1)
         self._proposed: dict[int, Done] = {}
@@ -147,6 +152,7 @@ class Replica:
             on_snapshot_fault=on_snapshot_fault,
             may_snapshot=may_snapshot,
             timer=timer,
+            terms=terms,
         )
 
     # --- events ----------------------------------------------------------------------------
@@ -310,6 +316,8 @@ class Replica:
         if ready.receive is not None:
             self._receive_snapshot(ready.receive.token, ready.receive.snapshot)
         self._use_machine(ready)
+        if ready.contradiction:
+            self._on_contradiction(ready.contradiction)
 
     def _use_machine(self, ready: Ready) -> None:
         if ready.restore is not None:

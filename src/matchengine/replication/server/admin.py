@@ -14,9 +14,10 @@ import grpc
 
 from matchengine.errors import NothingNewError, NotLeaderError, RefusedError
 from matchengine.replication.config import check_address, check_reachable
+from matchengine.replication.host.peer_reports import DEBT_KEY
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership, RefusalReason
-from matchengine.replication.raft.types import Role, Server
+from matchengine.replication.raft.types import NO_DEBT, Role, Server
 from matchengine.replication.server.admin_tokens import Operations, OperationWork
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
@@ -161,7 +162,12 @@ class RaftAdminService(RaftAdminServicer):
     @unary
     async def Stats(self, _request: pb.StatsRequest) -> pb.StatsResponse:
         """This node's standing in HashiCorp Raft's words."""
-        return pb.StatsResponse(stats=stats_of(await self._node.status()))
+        # Read before the log's end, so that a debt that ends in between cannot vouch for the shorter log.
+        has_debt = self._node.group.backend.debt != NO_DEBT
+        stats = stats_of(await self._node.status())
+        if has_debt:
+            stats[DEBT_KEY] = "true"
+        return pb.StatsResponse(stats=stats)
 
     # --- the work --------------------------------------------------------------------------
 

@@ -86,6 +86,7 @@ class ClusterService(ClusterServicer):
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         watch = self._node.progress_watch
         stalls = watch.stalls(status)
+        applied_terms = self._node.group.backend.applied_terms
         return cluster_pb2.StatusResponse(
             id=status.id,
             address=status.address,
@@ -121,6 +122,9 @@ class ClusterService(ClusterServicer):
             apply_idle_ms=int(1000 * stalls.apply_idle_s),
             earlier_commit_index=watch.earlier_commit_index,
             slow_transfers=_slow_transfers(stalls),
+            awaited_voters=self._node.group.recalling.awaited,
+            applied_terms=[cluster_pb2.LogPosition(term=term, index=index) for term, index in applied_terms.positions],
+            log_fault=status.log_fault,
         )
 
     @unary

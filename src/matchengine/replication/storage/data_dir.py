@@ -30,6 +30,7 @@ from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util.decoded_types import prepared
 
 FORMAT_VERSION = 2
+PEERS_NAME = "peers.json"
 _FIRST_VERSION = 1  # its node.json has no field ``complete``
 _NODE_FILE_LIMIT = 64 * 1024
 _NODE_ID_LIMIT = 255
@@ -42,6 +43,7 @@ class _NodeFile(msgspec.Struct, omit_defaults=True):
     node_id: str
     complete: bool | None = None
     cluster_id: str = ""
+    lone_founder: bool = False
 
 
 class DataDir:
@@ -49,7 +51,7 @@ class DataDir:
 
     def __init__(self, fs: FileSystem, path: Path, lock: int, owner: _NodeFile) -> None:
         self.path = path
-        self._fs = fs
+        self.fs = fs
         self._lock: int | None = lock
         self._owner = owner
         #: Held while node.json is replaced, so that close() cannot unlock the directory during the write.
@@ -83,7 +85,12 @@ class DataDir:
     @property
     def peers_path(self) -> Path:
         """File with which an operator forces a new configuration."""
-        return self.path / "peers.json"
+        return self.path / PEERS_NAME
+
+    @property
+    def applied_path(self) -> Path:
+        """The file that records which entries the node has applied."""
+        return self.path / "applied"
 
     @classmethod
     def open(
@@ -142,11 +149,20 @@ class DataDir:
         """Store the identity of the node's cluster in node.json.  Thread-safe; raises OSError."""
         self._change(cluster_id=cluster_id)
 
+    @property
+    def is_lone_founder(self) -> bool:
+        """Whether the node has founded its cluster alone in this directory, and has never had another member."""
+        return self._owner.lone_founder
+
+    def keep_lone_founder(self, *, is_lone: bool) -> None:
+        """Store :attr:`is_lone_founder` in node.json.  Thread-safe; raises OSError."""
+        self._change(lone_founder=is_lone)
+
     def _change(self, **fields: object) -> None:
         with self._writing:
             owner = msgspec.structs.replace(self._owner, **fields)
             if owner != self._owner and self._lock is not None:
-                replace_file(self._fs, _node_file(self.path), _encode(owner))
+                replace_file(self.fs, _node_file(self.path), _encode(owner))
                 self._owner = owner
 
     @property
@@ -159,7 +175,7 @@ class DataDir:
         """Release the lock."""
         with self._writing:
             if self._lock is not None:
-                self._fs.close(self._lock)
+                self.fs.close(self._lock)
                 self._lock = None
 
 

@@ -1,6 +1,7 @@
 """Term and vote in one checksummed file, which is replaced atomically.
 
-Raft needs both to survive a crash: a node that forgot its vote could vote twice in one term.
+Raft needs both to survive a crash: a node that forgot its vote could vote twice in one term.  While the
+node has a debt (``raft/debt.py``), the record holds that too, in a format that versions without debts refuse.
 """
 
 from __future__ import annotations
@@ -12,14 +13,16 @@ from google_crc32c import extend
 
 from matchengine.errors import CorruptionError
 from matchengine.replication.contracts.storage import REJOIN
-from matchengine.replication.raft.types import HardState
+from matchengine.replication.raft.types import NO_DEBT, HardState, Position
 from matchengine.replication.storage.files import FileSystem, Fuse, read_file, replace_file
 
 FORMAT_VERSION = 1
+_VERSION_WITH_DEBT = 2
 _MAGIC = b"MESTABLE"
 _RECORD = struct.Struct("<8sIQH")  # magic, format version, term, bytes of the vote; then the vote and a CRC32C
+_DEBT = struct.Struct("<QQ")  # term and index; after the vote
 _CHECKSUM = struct.Struct("<I")
-_LONGEST = _RECORD.size + 0xFFFF + _CHECKSUM.size
+_LONGEST = _RECORD.size + 0xFFFF + _DEBT.size + _CHECKSUM.size
 _GONE = f"without it the node could vote twice: {REJOIN}"
 _REMEDY = f"do not delete it, the node could vote twice: {REJOIN}"
 
@@ -62,19 +65,25 @@ class StableFile:
         if len(checked) < _RECORD.size or checksum != _CHECKSUM.pack(extend(0, checked)):
             raise CorruptionError(f"{self._path}, offset 0: the record of term and vote is damaged; {_REMEDY}")
         magic, version, term, vote_bytes = _RECORD.unpack_from(checked)
-        vote = checked[_RECORD.size :]
-        if magic != _MAGIC or len(vote) != vote_bytes:
+        vote_end = _RECORD.size + vote_bytes
+        has_debt = version == _VERSION_WITH_DEBT
+        if magic != _MAGIC or len(checked) != vote_end + (_DEBT.size if has_debt else 0):
             raise CorruptionError(f"{self._path}, offset 0: not a record of term and vote; {_REMEDY}")
-        if version != FORMAT_VERSION:
+        if version not in (FORMAT_VERSION, _VERSION_WITH_DEBT):
             raise CorruptionError(
                 f"{self._path}, offset 0: the record has format version {version}, "
-                f"this version reads {FORMAT_VERSION}; {_REMEDY}"
+                f"this version reads {FORMAT_VERSION} to {_VERSION_WITH_DEBT}; {_REMEDY}"
             )
-        return HardState(term, vote.decode("utf-8", "surrogateescape"))
+        vote = checked[_RECORD.size : vote_end].decode("utf-8", "surrogateescape")
+        debt = Position(*_DEBT.unpack_from(checked, vote_end)) if has_debt else NO_DEBT
+        return HardState(term, vote, debt)
 
 
 def encode(state: HardState) -> bytes:
     """The content of the file."""
     vote = state.voted_for.encode("utf-8", "surrogateescape")
-    checked = _RECORD.pack(_MAGIC, FORMAT_VERSION, state.term, len(vote)) + vote
+    if state.debt == NO_DEBT:
+        checked = _RECORD.pack(_MAGIC, FORMAT_VERSION, state.term, len(vote)) + vote
+    else:
+        checked = _RECORD.pack(_MAGIC, _VERSION_WITH_DEBT, state.term, len(vote)) + vote + _DEBT.pack(*state.debt)
     return checked + _CHECKSUM.pack(extend(0, checked))

@@ -10,7 +10,7 @@ import msgspec
 from matchengine.errors import CorruptionError, DataDirError, StorageError
 from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.ready import Write
-from matchengine.replication.raft.types import Entry, HardState, Index, Restored, SnapshotMeta
+from matchengine.replication.raft.types import NO_DEBT, Entry, HardState, Index, Restored, SnapshotMeta
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import FileSystem, Fuse
 from matchengine.replication.storage.log import FRAME_BODY_BYTES, SEGMENT_BYTES, SegmentedLog, is_absent, random_salt
@@ -96,6 +96,9 @@ class Storage:
         After a crash in between, the next start finds the file and repeats the recovery.
         """
         self.log.reset(snapshot.index + 1)
+        state = self.stable.load()
+        if state.debt != NO_DEBT:  # the operator has accepted the loss of whatever this node lacks
+            self.stable.save(msgspec.structs.replace(state, debt=NO_DEBT))
         self.peers.retire()
 
     def perform(self, writes: Sequence[Write]) -> None:

@@ -18,7 +18,8 @@ from matchengine.util import real_time
 #: This method is always served, because callers use it to find out which cluster a node belongs to.
 _STATUS: Final = "/matchengine.v1.Cluster/Status"
 #: The services through which a new node joins a cluster and learns the cluster's id.
-_JOINING: Final = ("/RaftTransport/", "/RaftAdmin/")
+_RAFT: Final = "/RaftTransport/"
+_JOINING: Final = (_RAFT, "/RaftAdmin/")
 
 
 def for_cluster(channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> grpc.aio.Channel:
@@ -54,11 +55,13 @@ class _NamingChannel:
 class OtherClusters(grpc.GenericRpcHandler):
     """Refuses calls meant for a cluster other than ``cluster_id()``; must be added before all services.
 
-    The exceptions are Status, and the services for joining while this node has no cluster id.
+    The exceptions are Status, and the services for joining while this node has no cluster id.  While
+    ``is_lone_founder()``, Raft's calls go on to the backend, which refuses them too, but learns who has sent them.
     """
 
-    def __init__(self, node_id: str, cluster_id: Callable[[], str]) -> None:
+    def __init__(self, node_id: str, cluster_id: Callable[[], str], is_lone_founder: Callable[[], bool]) -> None:
         self._node_id = node_id
+        self._is_lone_founder = is_lone_founder
         self._cluster_id = cluster_id
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
@@ -66,6 +69,8 @@ class OtherClusters(grpc.GenericRpcHandler):
         method, own = handler_call_details.method, self._cluster_id()
         meant = read_cluster(handler_call_details.invocation_metadata)
         if meant in ("", own) or method == _STATUS or (not own and method.startswith(_JOINING)):
+            return None
+        if method.startswith(_RAFT) and self._is_lone_founder():
             return None
         return grpc.stream_stream_rpc_method_handler(partial(_refuse, not_of_cluster(self._node_id, own, meant)))
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import grpc
+import msgspec
 
 from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
@@ -27,11 +28,17 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
 from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.debt import in_doubt
+from matchengine.replication.raft.messages import InstallSnapshot, Recalled, Request
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
-from matchengine.replication.raft.types import EntryType, Restored, Role
+from matchengine.replication.raft.types import NO_DEBT, EntryType, Position, Restored, Role, Server, Term
+from matchengine.replication.replica.applied_terms import AppliedTerms
+from matchengine.replication.replica.contracts import InboundCall
 from matchengine.replication.replica.replica import Replica
+from matchengine.replication.storage.applied_file import read_applied
+from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
 from matchengine.replication.transport.peer_links import PeerLinks
@@ -95,7 +102,8 @@ class NativeBackend:
         require_fitting_classes(self._storage, self._machine)
         prepare_replay(self._storage, self._machine)
         recover_if_asked(self._storage, self._config, self._machine)
-        return self._storage.restore()
+        self.applied_terms = AppliedTerms(read_applied(self.data_dir))
+        return msgspec.structs.replace(self._storage.restore(), applied=self.applied_terms.last)
 
     def _close_files(self) -> None:
         try:
@@ -145,7 +153,7 @@ class NativeBackend:
             RaftConfig(
                 config.id, config.address, timing, max_lag_ticks=_LAG_TICKS, trailing_entries=config.trailing_entries
             ),
-            restored,
+            in_doubt(restored),
             self._machine,
             rng=random.SystemRandom(),
             disk=self._disk,
@@ -161,9 +169,25 @@ class NativeBackend:
             on_snapshot_fault=lambda fault: log_snapshot_fault(config.id, fault),
             may_snapshot=self._listener.may_snapshot,
             timer=self._listener.step_timer,
+            terms=self.applied_terms,
+            on_contradiction=self._listener.contradicted,
         )
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick)
         self._storage.watch(self._storage_failed)
+
+    @property
+    def data_dir(self) -> DataDir:
+        """See :class:`matchengine.replication.backends.choose.NodeBackend`."""
+        return self._storage.data_dir
+
+    @property
+    def debt(self) -> Position:
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
+        return self.replica.core.debt
+
+    def owe(self, debt: Position, term: Term) -> None:
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
+        self.replica.step(Recalled(debt, term))
 
     @property
     def cluster_id(self) -> str:
@@ -183,10 +207,21 @@ class NativeBackend:
         """Add the services that peers call."""
         config, snapshots = self._config, self._storage.snapshots
         identify = None if self._tls is None else calling_node
-        receive = self.replica.receive
-        service = RaftTransportService(config.id, config.address, receive, snapshots.create, self._loop, identify)
+        service = RaftTransportService(config.id, config.address, self._receive, snapshots.create, self._loop, identify)
         add_transport(service, server)
         add_QuiescenceServicer_to_server(_NoQuiescence(), server)
+
+    def _receive(self, call: InboundCall, request: Request) -> None:
+        is_lone_founder = self._storage.data_dir.is_lone_founder
+        if is_lone_founder or self.replica.core.debt != NO_DEBT:
+            self._listener.called_by(Server(call.sender, call.sender_address))
+        if is_lone_founder:
+            call.fail(f"{self._config.id} has founded a cluster of its own, which has no other member")
+        elif isinstance(request, InstallSnapshot):
+            leader = Server(call.sender, call.sender_address)
+            self._listener.vet_leader(leader, lambda: self.replica.receive(call, request))
+        else:
+            self.replica.receive(call, request)
 
     def stop(self, error: Exception) -> None:
         """Stop the clock and the replica."""

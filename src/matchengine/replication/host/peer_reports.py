@@ -1,0 +1,57 @@
+"""Asks a peer for its term, its last entry and its configuration, with a call that HashiCorp's nodes answer too."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Mapping
+from typing import Final
+
+import grpc
+
+from matchengine.replication.auth.handshakes import HANDSHAKE_S
+from matchengine.replication.host.peer_calls import ask_status
+from matchengine.replication.raft.recall import CANNOT_TELL, PeerReport
+from matchengine.replication.raft.types import Configuration, Position, Server, Suffrage
+from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
+from matchengine.wire.raft_admin_pb2 import StatsRequest
+from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
+
+#: The key that a node adds to HashiCorp Raft's statistics while it has a debt.
+DEBT_KEY: Final = "has_debt"
+#: A server in ``latest_configuration``.  A call of its own would give the members of another moment than the log's end.
+_SERVER: Final = re.compile(r"\{Suffrage:(Voter|Nonvoter|Staging) ID:(.*?) Address:(\S*)\}", re.DOTALL)
+
+
+async def ask_report(channel: grpc.aio.Channel, server: Server) -> PeerReport | None:
+    """The report of ``server``; None if it does not answer in time, or if another node answers at its address."""
+    report, status = await asyncio.gather(_ask_stats(channel), ask_status(channel, HANDSHAKE_S))
+    is_another_node = status is not None and status.id != server.id
+    return None if is_another_node else report
+
+
+async def _ask_stats(channel: grpc.aio.Channel) -> PeerReport | None:
+    try:
+        response = await RaftAdminStub(channel).Stats(StatsRequest(), timeout=HANDSHAKE_S)
+    except BROKEN as error:
+        raise_if_cancelled()
+        lacks_service = isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
+        return CANNOT_TELL if lacks_service else None
+    return report_in(response.stats)
+
+
+def report_in(stats: Mapping[str, str]) -> PeerReport | None:
+    """The report in a node's statistics; None if the node has stopped, because its figures may then be old."""
+    stats = dict(stats)  # a map of protobuf invents missing keys
+    if stats.get("state") == "Shutdown":
+        return None
+    try:
+        term = int(stats["term"])
+        last_entry = Position(int(stats["last_log_term"]), int(stats["last_log_index"]))
+        snapshot = Position(int(stats["last_snapshot_term"]), int(stats["last_snapshot_index"]))
+        members = _SERVER.findall(stats["latest_configuration"])
+    except (KeyError, ValueError):
+        return CANNOT_TELL
+    servers = tuple(Server(member, address, Suffrage[suffrage.upper()]) for suffrage, member, address in members)
+    # HashiCorp Raft's last entry may be older than its snapshot.
+    return PeerReport(term, max(last_entry, snapshot), Configuration(servers), has_debt=DEBT_KEY in stats)

@@ -1,0 +1,112 @@
+"""How a server with an empty disk learns from the other voters what it may have promised.
+
+Such a server may be new, or it may have lost its disk, and with it votes and entries that others rely on.  It cannot
+tell which.  So it takes no part until a majority of the *other* voters have reported their terms and their last
+entries.  Every majority that included the server also includes one of these witnesses.  Their highest term therefore
+covers each election that was won with its vote, and their best log covers each entry that was committed with its help.
+``debt.py`` holds the server to both.
+
+For a server that is being added, the other voters are the old configuration, whose majority the change needs anyway.
+
+Rules of this file.  A report counts only if it was asked for after the server's start.  The voters and the debt come
+from the same report: a majority of a newer configuration may lack an entry that an older one has committed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from matchengine.replication.raft.messages import Recalled
+from matchengine.replication.raft.quorum import is_quorum
+from matchengine.replication.raft.types import NO_DEBT, Configuration, Position, Server, ServerId, Term
+
+#: The entry that every founder writes by itself.  A log that ends there has no history.
+_FOUNDING_ENTRY: Final = Position(1, 1)
+
+
+class PeerReport(msgspec.Struct, frozen=True):
+    """What a server says about itself: its term, its last entry, and its latest configuration."""
+
+    term: Term
+    last: Position
+    configuration: Configuration
+    has_debt: bool = False
+
+    @property
+    def is_witness(self) -> bool:
+        """Whether the server remembers what it has promised.  One without history may have lost its disk as well."""
+        return self.last > _FOUNDING_ENTRY and not self.has_debt
+
+
+#: Stands for the report of a program that offers no way to ask it.  To wait for such a report would be to wait forever.
+CANNOT_TELL: Final = PeerReport(0, Position(0, 0), Configuration())
+
+
+class Recall:
+    """The reports that the server ``own_id`` has gathered.  Its driver keeps asking :attr:`servers`."""
+
+    def __init__(self, own_id: ServerId) -> None:
+        self._own_id = own_id
+        self._reports: dict[ServerId, PeerReport] = {}
+        #: Whom to ask: the callers, and the voters that the reports name.
+        self.servers: dict[ServerId, Server] = {}
+        #: Whether any report has shown that the cluster is past its founding.
+        self.has_seen_history = False
+
+    def founded(self, founders: Configuration) -> None:
+        """Take the configuration in the log of a server whose debt is unknown: that of its founding entry, or none.
+
+        With a known debt, its own log must not count: a log that is catching up lists members of long ago.
+        """
+        if founders.servers:
+            self.heard(self._own_id, PeerReport(1, _FOUNDING_ENTRY, founders, has_debt=True))
+
+    def called_by(self, caller: Server) -> None:
+        """Ask ``caller`` from now on, at the address that it has announced.  An empty server knows nobody else."""
+        if caller.id != self._own_id:
+            self.servers[caller.id] = caller
+
+    def heard(self, peer: ServerId, report: PeerReport) -> None:
+        """Take the newest report of ``peer``."""
+        self._reports[peer] = report
+        self.has_seen_history |= report.last > _FOUNDING_ENTRY
+        for voter in self._other_voters():
+            is_reached = voter.id in self._reports and voter.id in self.servers
+            if not is_reached:
+                self.servers[voter.id] = voter
+
+    def missed(self, peer: ServerId) -> None:
+        """Forget the report of a peer that no longer answers, because its last entries may be gone for good."""
+        self._reports.pop(peer, None)
+
+    @property
+    def awaited(self) -> tuple[ServerId, ...]:
+        """The other voters whose reports are missing."""
+        return tuple(voter.id for voter in self._other_voters() if voter.id not in self._reports)
+
+    def conclusion(self) -> Recalled | None:
+        """The most that the server may have promised, or None while the reports cannot tell."""
+        reports = self._reports
+        best = self._best()
+        voters = best.configuration.voters()
+        if not voters:
+            return Recalled(NO_DEBT, 0) if CANNOT_TELL in reports.values() else None
+        others = [voter for voter in voters if voter != self._own_id]
+        witnesses = [peer for peer, report in reports.items() if report.is_witness]
+        has_witnesses = is_quorum(witnesses, others)
+        # Founders have no witness to ask, and must be able to begin with a plain majority.
+        is_founding = not self.has_seen_history and is_quorum(reports, voters)
+        # If all have answered, there is no more to learn, even if some of them have lost their disks too.
+        have_all_answered = not self.awaited
+        if not (has_witnesses or is_founding or have_all_answered):
+            return None
+        return Recalled(best.last, max(report.term for report in reports.values()))
+
+    def _best(self) -> PeerReport:
+        return max(self._reports.values(), key=lambda report: report.last, default=CANNOT_TELL)
+
+    def _other_voters(self) -> list[Server]:
+        configuration = self._best().configuration
+        return [each for each in configuration.servers if each.id != self._own_id and configuration.is_voter(each.id)]

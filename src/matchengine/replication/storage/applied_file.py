@@ -1,0 +1,61 @@
+"""The file ``applied``: which entries the node has applied, as a hint for its next start.
+
+A node that starts again does not know which of its entries are committed, so it would let a leader replace them.  That
+is safe in Raft, but not after another node has started from an old copy of its directory.
+
+The hint is a lower bound, and the node works without it.  So the file is overwritten in place, which is cheaper for the
+disk than a rename, and a missing or damaged file counts as empty.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Final
+
+from google_crc32c import extend
+
+from matchengine.replication.raft.types import Position
+from matchengine.replication.storage.data_dir import DataDir
+from matchengine.replication.storage.files import read_file, replace_file, write_all
+
+FORMAT_VERSION: Final = 1
+#: So many fit into a sector of 512 bytes, which a disk writes whole or not at all.
+MAX_POSITIONS: Final = 30
+_MAGIC: Final = b"MEAPPLID"
+_HEADER: Final = struct.Struct("<8sII")  # magic, format version, number of positions; then those, zeros and a CRC32C
+_POSITION: Final = struct.Struct("<QQ")  # term, index
+_CHECKSUM: Final = struct.Struct("<I")
+_CHECKED_BYTES: Final = _HEADER.size + MAX_POSITIONS * _POSITION.size
+
+
+def read_applied(data_dir: DataDir) -> tuple[Position, ...]:
+    """The positions that were last written, oldest first; none if the file cannot be used.  Blocks."""
+    try:
+        data = read_file(data_dir.fs, data_dir.applied_path, _CHECKED_BYTES + _CHECKSUM.size)
+    except OSError:
+        return ()
+    checked = data[:_CHECKED_BYTES]
+    if data[_CHECKED_BYTES:] != _CHECKSUM.pack(extend(0, checked)):
+        return ()
+    magic, version, count = _HEADER.unpack_from(checked)
+    if magic != _MAGIC or version != FORMAT_VERSION:
+        return ()
+    return tuple(map(Position._make, _POSITION.iter_unpack(checked[_HEADER.size :])))[:count]
+
+
+def write_applied(data_dir: DataDir, positions: Sequence[Position]) -> None:
+    """Replace the positions; durable on return.  Blocks, and raises OSError."""
+    header = _HEADER.pack(_MAGIC, FORMAT_VERSION, len(positions))
+    checked = (header + b"".join(_POSITION.pack(*position) for position in positions)).ljust(_CHECKED_BYTES, b"\0")
+    record = checked + _CHECKSUM.pack(extend(0, checked))
+    fs = data_dir.fs
+    if not fs.exists(data_dir.applied_path):
+        replace_file(fs, data_dir.applied_path, record)
+        return
+    handle = fs.open(data_dir.applied_path, writable=True)
+    try:
+        write_all(fs, handle, record, 0)
+        fs.fdatasync(handle)
+    finally:
+        fs.close(handle)
