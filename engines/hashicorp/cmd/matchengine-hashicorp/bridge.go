@@ -45,6 +45,7 @@ type bridge struct {
 	raft      *raft.Raft
 	logs      raft.LogStore
 	snapshots *snapshotStore
+	debt      *debt
 
 	lock      sync.Mutex // of writer, batch, through and restoring
 	writer    *bufio.Writer
@@ -57,6 +58,7 @@ type bridge struct {
 	moved    *sync.Cond
 	applied  uint64
 	captured uint64
+	vetted   uint64
 	answered uint64 // the last ping
 	closed   bool
 
@@ -64,6 +66,7 @@ type bridge struct {
 	stamp   atomic.Int64 // of the newest proposal
 
 	captures  uint64
+	vettings  uint64
 	proposals chan proposal
 	futures   chan pending
 	requests  chan request
@@ -125,8 +128,9 @@ func shortPath(directory, name string) (string, error) {
 var keptOpen []*os.File
 
 // serve says that Raft runs, and does from now on what the other half asks for.
-func (b *bridge) serve(r *raft.Raft) {
-	b.raft = r
+func (b *bridge) serve(n *node) {
+	b.raft = n.raft
+	b.debt = n.gate.debt
 	b.running.Store(true)
 	isNew := byte(0)
 	if b.isNew() {
@@ -167,7 +171,7 @@ func (b *bridge) listen() {
 
 func (b *bridge) take(kind byte, body []byte) error {
 	switch kind {
-	case frameApplied, frameCaptured, framePong:
+	case frameApplied, frameCaptured, frameVetted, framePong:
 		if len(body) != 8 {
 			return fmt.Errorf("bridge: kind %d has %d bytes", kind, len(body))
 		}
@@ -177,6 +181,8 @@ func (b *bridge) take(kind byte, body []byte) error {
 		return b.takeProposal(body)
 	case frameRequest:
 		return b.takeRequest(body)
+	case frameOwe:
+		return b.takeDebt(body)
 	default:
 		return fmt.Errorf("bridge: frames of kind %d mean nothing here", kind)
 	}
@@ -190,6 +196,8 @@ func (b *bridge) note(kind byte, value uint64) {
 		b.applied = value
 	case frameCaptured:
 		b.captured = value
+	case frameVetted:
+		b.vetted = value
 	default:
 		b.answered = value
 	}

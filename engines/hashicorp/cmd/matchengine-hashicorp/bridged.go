@@ -58,7 +58,7 @@ func runBridged(s settings, b *bridge) (err error) {
 	stores.logs = stampedLog{stores.logs, &b.stamp}
 	b.logs, b.snapshots = stores.logs, stores.snapshots
 	cluster := newClusterIdentity(s)
-	node, err := openNode(s, b, stores, access.dial, grpc.WithPerRPCCredentials(cluster))
+	node, err := openNode(s, b, b, stores, access.dial, grpc.WithPerRPCCredentials(cluster))
 	if err != nil {
 		return err
 	}
@@ -67,9 +67,20 @@ func runBridged(s settings, b *bridge) (err error) {
 	if s.memory > 0 {
 		go newMemoryLimit(port, int64(s.memory)<<20).enforce()
 	}
-	options := slices.Concat(access.serverOptions, services.serverOptions(), cluster.serverOptions(), refuseMalformed())
-	server := grpc.NewServer(append(options, refuseOwnCalls(s.raftID))...)
+	server := grpc.NewServer(slices.Concat(access.serverOptions, services.serverOptions(), peerChecks(s, cluster, node.gate))...)
 	node.transport.Register(server)
-	b.serve(node.raft)
+	b.serve(node)
 	return server.Serve(port)
+}
+
+// peerChecks are the options of a server that a request to Raft has to pass, in their order.
+func peerChecks(s settings, cluster *clusterIdentity, g *gate) []grpc.ServerOption {
+	return slices.Concat(
+		refuseMalformed(),
+		[]grpc.ServerOption{refuseOwnCalls(s.raftID)},
+		// A founder that has lost its disk has a new identity, and must still hear of its old cluster.
+		checkRequests(newLoneFounder(s, g.callers).refuse),
+		checkRequests(cluster.refuseOthers),
+		checkRequests(g.hold),
+	)
 }

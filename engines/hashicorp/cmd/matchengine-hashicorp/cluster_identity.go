@@ -2,12 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -25,7 +21,7 @@ type clusterIdentity struct {
 }
 
 func newClusterIdentity(s settings) *clusterIdentity {
-	return &clusterIdentity{nodeID: s.raftID, nodeFile: filepath.Join(filepath.Dir(s.dataDir), "node.json")}
+	return &clusterIdentity{nodeID: s.raftID, nodeFile: s.nodeFile()}
 }
 
 // id is "" while the node knows none.
@@ -33,10 +29,8 @@ func (c *clusterIdentity) id() string {
 	if id := c.known.Load(); id != nil {
 		return *id
 	}
-	var node struct {
-		ClusterID string `json:"cluster_id"`
-	}
-	if data, err := os.ReadFile(c.nodeFile); err == nil && json.Unmarshal(data, &node) == nil && node.ClusterID != "" {
+	node, err := readNodeFile(c.nodeFile)
+	if err == nil && node.ClusterID != "" {
 		c.known.Store(&node.ClusterID)
 	}
 	return node.ClusterID
@@ -55,29 +49,8 @@ func (*clusterIdentity) RequireTransportSecurity() bool {
 	return false
 }
 
-// serverOptions leave calls alone that are passed on to the other half, which checks them itself.
-func (c *clusterIdentity) serverOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(
-			func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-				if err := c.require(ctx); err != nil {
-					return nil, err
-				}
-				return handle(ctx, request)
-			}),
-		grpc.ChainStreamInterceptor(
-			func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-				if server != nil {
-					if err := c.require(stream.Context()); err != nil {
-						return err
-					}
-				}
-				return handle(server, stream)
-			}),
-	}
-}
-
-func (c *clusterIdentity) require(ctx context.Context) error {
+// refuseOthers is for requests to Raft.  The other half checks the calls that are passed on to it.
+func (c *clusterIdentity) refuseOthers(ctx context.Context, _ fromPeer) error {
 	for _, meant := range metadata.ValueFromIncomingContext(ctx, clusterKey) {
 		if own := c.id(); own != "" && own != meant {
 			return status.Errorf(codes.Unavailable, "node %s belongs to cluster %s, not to %.16s", c.nodeID, own, meant)

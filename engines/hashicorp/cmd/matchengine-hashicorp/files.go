@@ -63,8 +63,9 @@ func (r filesRequest) perform(kept *stores, in io.Reader, out io.Writer) error {
 		return raft.BootstrapCluster(config, kept.logs, kept.stable, kept.snapshots, addresses, r.Configuration)
 	case "read-log":
 		return writeEntries(out, kept.logs, max(first, r.First, 1), min(last, r.Last))
-	case "drop-log":
-		return kept.logs.DeleteRange(max(first, 1), min(last, r.Last))
+	case "finish-recovery":
+		// The operator has accepted the loss of whatever the node still owes.
+		return errors.Join(kept.logs.DeleteRange(max(first, 1), min(last, r.Last)), kept.stable.changeDebt(nil))
 	case "newest-snapshot":
 		return withNewest(kept.snapshots, func(meta *raft.SnapshotMeta, _ io.Reader) error {
 			return json.NewEncoder(out).Encode([]uint64{meta.Index, meta.Term})

@@ -12,19 +12,23 @@ import (
 //
 //	u32 length of what follows | u8 kind | body          (all numbers little-endian)
 const (
-	bridgeVersion = 5
+	bridgeVersion = 6
 	maxFrame      = 64 << 20
 	chunkSize     = 256 << 10
 
-	frameHello   = 1
-	frameReady   = 2
-	frameEntries = 3
-	frameState   = 4
-	frameCapture = 5
-	frameRelease = 6
-	frameOutcome = 7
-	frameFailure = 8
-	framePing    = 9
+	frameHello        = 1
+	frameReady        = 2
+	frameEntries      = 3
+	frameState        = 4
+	frameCapture      = 5
+	frameRelease      = 6
+	frameOutcome      = 7
+	frameFailure      = 8
+	framePing         = 9
+	frameDebt         = 10
+	frameCalled       = 11
+	frameContradicted = 12
+	frameVet          = 13
 
 	frameWelcome  = 16
 	frameApplied  = 17
@@ -32,6 +36,8 @@ const (
 	framePropose  = 19
 	frameRequest  = 20
 	framePong     = 21
+	frameOwe      = 22
+	frameVetted   = 23
 
 	frameChunk = 32
 	frameEnd   = 33

@@ -36,23 +36,32 @@ func (g *installGuard) Consumer() <-chan raft.RPC {
 	return g.requests
 }
 
-func (g *installGuard) relay(r *raft.Raft) {
+func (g *installGuard) relay(r *raft.Raft, gate *gate) {
 	g.raft.Store(r)
 	for rpc := range g.peerTransport.Consumer() {
 		g.complete(rpc)
+		if !gate.admits(r, rpc) {
+			continue
+		}
 		switch request := rpc.Command.(type) {
 		case *raft.InstallSnapshotRequest:
-			g.install(r, rpc, request)
+			g.install(r, rpc, request, gate.host)
+			gate.settle()
 			continue
 		case *raft.AppendEntriesRequest:
 			g.skipCompacted(request, r.AppliedIndex())
 		}
-		g.requests <- rpc
+		if gate.debt.isOpen() {
+			rpc.RespChan <- g.call(rpc.Command, nil)
+			gate.settle()
+		} else {
+			g.requests <- rpc
+		}
 	}
 }
 
 // install lets Raft install a snapshot only if the node lacks its last entry.
-func (g *installGuard) install(r *raft.Raft, rpc raft.RPC, request *raft.InstallSnapshotRequest) {
+func (g *installGuard) install(r *raft.Raft, rpc raft.RPC, request *raft.InstallSnapshotRequest, h host) {
 	// An empty append has Raft check the sender's term, follow it, and look for that entry.
 	answer := g.call(&raft.AppendEntriesRequest{
 		RPCHeader: request.RPCHeader, Term: request.Term, Leader: request.Leader,
@@ -64,6 +73,12 @@ func (g *installGuard) install(r *raft.Raft, rpc raft.RPC, request *raft.Install
 			_, err := io.Copy(io.Discard, rpc.Reader) // a sender takes an early answer for a failure
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: probe.Term, Success: true}, err)
 		}()
+		return
+	}
+	// Raft refuses the snapshot of a deposed leader, whose log may rightly differ.
+	isDeposed := request.Term < r.CurrentTerm()
+	if !isDeposed && !h.vetLeader(newCaller(request.ID, request.Addr, request.Leader)) {
+		rpc.Respond(nil, raft.ErrRaftShutdown)
 		return
 	}
 	answer = g.call(request, rpc.Reader)

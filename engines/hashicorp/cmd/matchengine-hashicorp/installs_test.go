@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,8 @@ type follower struct {
 	leader    raft.Transport
 	stop      func()
 	term      uint64 // of the leader
+	flags     []string
+	host      *recordingHost
 
 	lock     sync.Mutex
 	state    []byte
@@ -55,8 +58,16 @@ func (f *follower) Restore(source io.ReadCloser) error {
 	return nil
 }
 
+// newFollower owes nothing.
 func newFollower(t *testing.T) *follower {
-	f := &follower{t: t, directory: t.TempDir(), term: 2}
+	f := newEmptyNode(t)
+	f.owe(noDebt, 1)
+	return f
+}
+
+func newEmptyNode(t *testing.T, flags ...string) *follower {
+	f := &follower{t: t, directory: filepath.Join(t.TempDir(), "raft"), term: 2, flags: flags}
+	f.writeNodeFile(`{}`)
 	f.start()
 	t.Cleanup(func() { f.stop() })
 	return f
@@ -71,15 +82,16 @@ func (f *follower) must(err error) {
 
 func (f *follower) start() {
 	f.state, f.restores = nil, 0
-	s, err := parse([]string{"--raft_id=b", "--bridge=none"})
+	s, err := parse(append([]string{"--raft_id=b", "--bridge=none", "--raft_data_dir=" + f.directory}, f.flags...))
 	f.must(err)
 	f.kept, err = openWal(f.directory, func(err error) { f.t.Error(err) })
 	f.must(err)
-	f.node, err = openNode(s, f, f.kept)
+	f.host = &recordingHost{t: f.t}
+	f.node, err = openNode(s, f, f.host, f.kept, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	f.must(err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	f.must(err)
-	server := grpc.NewServer()
+	server := grpc.NewServer(peerChecks(s, newClusterIdentity(s), f.node.gate)...)
 	f.node.transport.Register(server)
 	go server.Serve(listener)
 	leader := transport.New("a", []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())})
@@ -116,6 +128,12 @@ func (f *follower) install(state string) {
 // extend appends the entries that follow those before, and commits up to an index.
 func (f *follower) extend(before, entries string, commit uint64) {
 	f.t.Helper()
+	if !f.accepts(before, entries, commit) {
+		f.t.Fatalf("entries %q behind %q are refused", entries, before)
+	}
+}
+
+func (f *follower) accepts(before, entries string, commit uint64) bool {
 	request := &raft.AppendEntriesRequest{
 		RPCHeader: leaderHeader, Term: f.term, LeaderCommitIndex: commit,
 		PrevLogEntry: uint64(len(before)), PrevLogTerm: lastTerm(before),
@@ -125,10 +143,7 @@ func (f *follower) extend(before, entries string, commit uint64) {
 		request.Entries = append(request.Entries, entry)
 	}
 	var response raft.AppendEntriesResponse
-	f.must(f.leader.AppendEntries("b", f.address, request, &response))
-	if !response.Success {
-		f.t.Fatalf("entries %q behind %q are refused", entries, before)
-	}
+	return f.leader.AppendEntries("b", f.address, request, &response) == nil && response.Success
 }
 
 func lastTerm(entries string) uint64 {

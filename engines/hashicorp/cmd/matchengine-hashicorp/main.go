@@ -50,6 +50,7 @@ type settings struct {
 	leaseTimeout      time.Duration
 	commitTimeout     time.Duration
 	timeout           time.Duration
+	applied           position
 }
 
 func (s settings) listenAddress() string {
@@ -78,6 +79,8 @@ func parse(arguments []string) (settings, error) {
 	flags.Uint64Var(&s.trailingLogs, "trailing_logs", 10240, "entries that stay in the log behind a snapshot")
 	flags.Uint64Var(&s.connections, "connections", 4096, "most connections of clients and peers")
 	flags.Uint64Var(&s.memory, "memory", 0, "MiB of this process and its parent above which connections end; 0 for any")
+	flags.Uint64Var(&s.applied.Index, "applied_index", 0, "last entry that the node is known to have applied before this start")
+	flags.Uint64Var(&s.applied.Term, "applied_term", 0, "term of that entry")
 	if err := flags.Parse(arguments); err != nil {
 		return s, err
 	}

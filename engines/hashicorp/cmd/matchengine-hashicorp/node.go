@@ -22,12 +22,13 @@ const (
 type node struct {
 	raft      *raft.Raft
 	transport *transport.Manager
+	gate      *gate
 }
 
 // stores are what Raft keeps on disk.
 type stores struct {
 	logs      raft.LogStore
-	stable    raft.StableStore
+	stable    *stableStore
 	snapshots *snapshotStore
 	closer    io.Closer
 }
@@ -59,25 +60,41 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot store in %s: %w", directory, err)
 	}
-	return &stores{cache, &stableStore{StableStore: log, stop: stop}, snapshots, log}, nil
+	stable := &stableStore{StableStore: log, stop: stop}
+	if err := stable.loadDebt(); err != nil {
+		return nil, fmt.Errorf("stable store in %s: %w", path, err)
+	}
+	return &stores{cache, stable, snapshots, log}, nil
 }
 
 // openNode starts Raft on these stores.
-func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOption) (*node, error) {
+func openNode(s settings, machine raft.FSM, h host, kept *stores, dial ...grpc.DialOption) (*node, error) {
 	if err := finishInstall(kept); err != nil {
+		return nil, err
+	}
+	config := configure(s)
+	// The gate may replace the timeouts for a while, and Raft would check only those.
+	if err := raft.ValidateConfig(config); err != nil {
+		return nil, fmt.Errorf("raft: %w", err)
+	}
+	gate, err := openGate(s, kept, h, config)
+	if err != nil {
 		return nil, err
 	}
 	entries := newConnections(s, dial)
 	control := newConnections(s, dial)
 	guard := newInstallGuard(splitTransport{entries.calls(), control.calls()}, kept.logs)
-	r, err := raft.NewRaft(configure(s), machine, guard.logs, kept.stable, kept.snapshots, guard)
+	r, err := raft.NewRaft(config, machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}
 	entries.start(raft.ServerID(s.raftID), r)
 	control.start(raft.ServerID(s.raftID), r)
-	go guard.relay(r)
-	return &node{r, entries.manager}, nil
+	if err := gate.start(r, func(request *raft.AppendEntriesRequest) { guard.call(request, nil) }); err != nil {
+		return nil, err
+	}
+	go guard.relay(r, gate)
+	return &node{r, entries.manager, gate}, nil
 }
 
 // connections are one connection to each peer.

@@ -163,7 +163,7 @@ func (d *durations) medianUs() float64 {
 type snapshotStore struct {
 	raft.SnapshotStore
 	path   string
-	newest atomic.Uint64
+	newest atomic.Pointer[position]
 	stop   func(error)
 }
 
@@ -175,13 +175,21 @@ func openSnapshots(directory string, logs io.Writer, stop func(error)) (*snapsho
 	store := &snapshotStore{SnapshotStore: files, path: snapshotsPath(directory), stop: stop}
 	found, err := files.List()
 	if err == nil && len(found) > 0 {
-		store.newest.Store(found[0].Index)
+		store.newest.Store(&position{found[0].Term, found[0].Index})
 	}
 	return store, err
 }
 
 func (s *snapshotStore) newestIndex() uint64 {
-	return s.newest.Load()
+	return s.newestPosition().Index
+}
+
+// newestPosition is the last entry of the newest snapshot; zero without one.
+func (s *snapshotStore) newestPosition() position {
+	if newest := s.newest.Load(); newest != nil {
+		return *newest
+	}
+	return position{}
 }
 
 // Create implements raft.SnapshotStore.
@@ -193,7 +201,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 		s.stop(fmt.Errorf("snapshot store: no snapshot can be begun: %w", err))
 		return nil, err
 	}
-	return &notedSink{sink, s, index}, nil
+	return &notedSink{sink, s, index, term}, nil
 }
 
 // Open implements raft.SnapshotStore.
@@ -209,6 +217,7 @@ type notedSink struct {
 	raft.SnapshotSink
 	store *snapshotStore
 	index uint64
+	term  uint64
 }
 
 // Write implements raft.SnapshotSink.
@@ -226,7 +235,7 @@ func (n *notedSink) Close() error {
 		n.store.stop(fmt.Errorf("snapshot store: snapshot %d cannot be finished: %w", n.index, err))
 		return err
 	}
-	n.store.newest.Store(n.index)
+	n.store.newest.Store(&position{n.term, n.index})
 	return nil
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/binary"
 	"fmt"
+	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,18 +19,26 @@ const (
 // stableStore makes a vote one record, u64 term | candidate, and stops the node at the first error.
 //
 // Raft writes the term of a vote and its candidate one after the other.  A crash between them would leave the candidate
-// of an older vote under the newer term, and the server could vote again in it.  Only Raft's main loop writes here.
+// of an older vote under the newer term, and the server could vote again in it.  Only Raft's main loop votes.
 type stableStore struct {
 	raft.StableStore
 	stop func(error)
 	term uint64
+
+	lock sync.Mutex // of debt and the record of the current term; see stored_debt.go
+	debt *position
 }
 
 // SetUint64 implements raft.StableStore.  The term of a vote waits for its candidate.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
-	if string(key) == voteTerm {
+	switch string(key) {
+	case voteTerm:
 		s.term = value
 		return nil
+	case currentTerm:
+		s.lock.Lock()
+		defer s.lock.Unlock()
+		return s.writeTerm(value)
 	}
 	return s.watched(key, s.StableStore.SetUint64(key, value))
 }
@@ -37,19 +46,28 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 // Set implements raft.StableStore.
 func (s *stableStore) Set(key, value []byte) error {
 	if string(key) == voteCandidate {
-		key = []byte(vote)
-		value = append(binary.LittleEndian.AppendUint64(nil, s.term), value...)
+		return s.writeVote(s.term, value)
 	}
 	return s.watched(key, s.StableStore.Set(key, value))
 }
 
+func (s *stableStore) writeVote(term uint64, candidate []byte) error {
+	key := []byte(vote)
+	return s.watched(key, s.StableStore.Set(key, append(u64(term), candidate...)))
+}
+
 // GetUint64 implements raft.StableStore.
 func (s *stableStore) GetUint64(key []byte) (uint64, error) {
-	if string(key) != voteTerm {
-		return s.StableStore.GetUint64(key)
+	switch string(key) {
+	case voteTerm:
+		term, _, err := s.vote()
+		return term, err
+	case currentTerm:
+		s.lock.Lock()
+		defer s.lock.Unlock()
+		return s.readTerm()
 	}
-	term, _, err := s.vote()
-	return term, err
+	return s.StableStore.GetUint64(key)
 }
 
 // Get implements raft.StableStore.

@@ -47,6 +47,7 @@ from matchengine.replication.backends.hashicorp.bridge_frames import (
     StateChange,
     StatusReport,
 )
+from matchengine.replication.backends.hashicorp.bridge_gate import GATE_FRAMES, BridgeGate
 from matchengine.replication.backends.hashicorp.bridge_snapshots import (
     BridgeSnapshots,
     BrokenOffError,
@@ -88,11 +89,16 @@ from matchengine.replication.raft.types import (
     Entry,
     EntryType,
     Index,
+    Position,
     Role,
     ServerId,
     SnapshotMeta,
+    Term,
 )
+from matchengine.replication.replica.applied_terms import AppliedTerms
 from matchengine.replication.replica.applier import Applier
+from matchengine.replication.storage.applied_file import read_applied
+from matchengine.replication.storage.data_dir import DataDir
 from matchengine.util.answers import Answer
 from matchengine.util.shielding import shield, shield_opening
 
@@ -122,6 +128,7 @@ class HashicorpBackend:
         self._tls = tls
         self._machine = machine
         self._listener = listener
+        self._gate = BridgeGate(listener, self._send)
         self._numbers = count(1)
         self._proposals = PendingProposals()
         self._requests: dict[int, Settle[frames.BridgeOutcome]] = {}
@@ -163,6 +170,7 @@ class HashicorpBackend:
             if await must_found(files, config, self._tls):
                 await shield(asyncio.to_thread(check_port, config))  # the first entry has the address
                 await shield(asyncio.to_thread(files.bootstrap, founding_state(config.founders)))
+            self.applied_terms = AppliedTerms(await shield(asyncio.to_thread(read_applied, self._data_dir)))
             self._begin(files.binary)
         except BaseException:
             self._kept.close()
@@ -186,7 +194,13 @@ class HashicorpBackend:
         self._ready: asyncio.Future[None] = self._loop.create_future()
         self._accepting = self._loop.create_task(self._accept())
         self._kept.callback(self._accept_no_more)
-        command = command_line(binary, self._config, bridge=self._directory.path, data=raft_path(self._data_dir))
+        command = command_line(
+            binary,
+            self._config,
+            bridge=self._directory.path,
+            data=raft_path(self._data_dir),
+            applied=self.applied_terms.last,
+        )
         self._process = RaftProcess(command, self._data_dir.lock, self._loop)
         self._pulse = Pulse(self._loop, self._silent)
         self._process.ended.add_done_callback(lambda _: self._ended())
@@ -216,12 +230,28 @@ class HashicorpBackend:
             on_snapshot_fault=lambda fault: log_snapshot_fault(self._config.id, fault),
             may_snapshot=self._listener.may_snapshot,
             timer=self._listener.step_timer,
+            terms=self.applied_terms,
         )
 
     @property
     def replica(self) -> HashicorpBackend:
         """The backend itself."""
         return self
+
+    @property
+    def data_dir(self) -> DataDir:
+        """See :class:`matchengine.replication.backends.choose.NodeBackend`."""
+        return self._data_dir
+
+    @property
+    def debt(self) -> Position:
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
+        return self._gate.debt
+
+    def owe(self, debt: Position, term: Term) -> None:
+        """Record or lower the debt; :attr:`debt` follows when the Raft process has stored it."""
+        if self._stopped is None:
+            self._gate.owe(debt, term)
 
     @property
     def cluster_id(self) -> str:
@@ -369,6 +399,8 @@ class HashicorpBackend:
             self._snapshots.released(frames.decode_number(body))
         elif kind is FrameKind.PING:
             self._send(frames.frame(FrameKind.PONG, body))
+        elif kind in GATE_FRAMES:
+            self._gate.take(kind, body)
         elif kind is FrameKind.READY:
             self.has_founded = bool(self._config.founders) and body == b"\1"
             self._ready.set_result(None)

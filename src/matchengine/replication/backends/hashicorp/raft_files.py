@@ -80,7 +80,7 @@ class RaftFiles:
 
     def finish_recovery(self, snapshot: SnapshotMeta) -> None:
         """See ``NodeFiles``."""
-        self._begin("drop-log", last=snapshot.index).finish()
+        self._begin("finish-recovery", last=snapshot.index).finish()
         self.peers.retire()
 
     def close(self) -> None:

@@ -14,6 +14,7 @@ from typing import Final
 
 from matchengine.errors import EngineError
 from matchengine.replication.config import NodeConfig
+from matchengine.replication.raft.types import Position
 from matchengine.util import system
 from matchengine.util.bind_errors import reserve
 from matchengine.util.user_files import expand_home
@@ -66,8 +67,12 @@ def check_port(config: NodeConfig) -> None:
     reserve({"listen" if config.listen else "address": config.listen_address}).close()
 
 
-def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
-    """The command that starts the binary; ``bridge`` is the directory of the sockets, ``data`` that of Raft's files."""
+def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path, applied: Position) -> list[str]:
+    """The command that starts the binary.
+
+    ``bridge`` is the directory of the sockets, and ``data`` the directory of Raft's files.  ``applied`` is the last
+    entry that the node is known to have applied.
+    """
     timing = config.timing
     options = {
         "bridge": bridge,
@@ -78,6 +83,8 @@ def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) 
         "connections": config.connections,
         "memory": config.memory,
         "raft_data_dir": data,
+        "applied_term": applied.term,
+        "applied_index": applied.index,
         "heartbeat_timeout": f"{timing.heartbeat_timeout_ms}ms",
         "election_timeout": f"{timing.election_timeout_ms}ms",
         "leader_lease_timeout": f"{timing.leader_lease_timeout_ms}ms",
