@@ -3,7 +3,6 @@
 # source: matchengine/v1/cluster.proto
 # Protobuf Python Version: 5.26.1
 """Generated protocol buffer code."""
-
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import descriptor_pool as _descriptor_pool
 from google.protobuf import symbol_database as _symbol_database
@@ -13,84 +12,84 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(
-    b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1"\x12\n\x10ReadIndexRequest""\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04"\x12\n\x10ReadClockRequest"\xd5\x01\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x43\n\tchecksums\x18\x04 \x03(\x0b\x32\x30.matchengine.v1.ReadClockResponse.ChecksumsEntry\x1aJ\n\x0e\x43hecksumsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\'\n\x05value\x18\x02 \x01(\x0b\x32\x18.matchengine.v1.Checksum:\x02\x38\x01"\x9e\x01\n\x08\x43hecksum\x12\n\n\x02\x61t\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c\x12\x36\n\x07\x65\x61rlier\x18\x03 \x03(\x0b\x32%.matchengine.v1.Checksum.EarlierEntry\x12\x0f\n\x07program\x18\x04 \x01(\x0c\x1a.\n\x0c\x45\x61rlierEntry\x12\x0b\n\x03key\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01"O\n\x13SnapshotTurnRequest\x12\x17\n\x0fneeds_successor\x18\x01 \x01(\x08\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0e\n\x06turn_s\x18\x03 \x01(\r"h\n\x14SnapshotTurnResponse\x12\x11\n\tdue_index\x18\x01 \x01(\x04\x12\x13\n\x0bhas_claimed\x18\x02 \x01(\x08\x12\x10\n\x08\x63\x61n_lead\x18\x03 \x01(\x08\x12\x16\n\x0esnapshot_index\x18\x04 \x01(\x04"4\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\x12\x0f\n\x07\x63lasses\x18\x02 \x01(\x08"\xc5\t\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\t\x12\x0f\n\x07\x63lasses\x18\x19 \x01(\x0c\x12\x0f\n\x07members\x18\x1a \x03(\t\x12\x0c\n\x04time\x18\x1b \x01(\x03\x12\x16\n\x0esnapshot_fault\x18\x1c \x01(\t\x12\x1a\n\x12snapshotting_voter\x18\x1d \x01(\t\x12H\n\x0eround_trips_ms\x18\x1e \x03(\x0b\x32\x30.matchengine.v1.StatusResponse.RoundTripsMsEntry\x12\x17\n\x0f\x63ommit_stall_ms\x18\x1f \x01(\x04\x12\x15\n\rapply_idle_ms\x18  \x01(\x04\x12\x1c\n\x14\x65\x61rlier_commit_index\x18! \x01(\x04\x12I\n\x0eslow_transfers\x18" \x03(\x0b\x32\x31.matchengine.v1.StatusResponse.SlowTransfersEntry\x12\x16\n\x0e\x61waited_voters\x18# \x03(\t\x12\x32\n\rapplied_terms\x18$ \x03(\x0b\x32\x1b.matchengine.v1.LogPosition\x12\x11\n\tlog_fault\x18% \x01(\t\x1a\x33\n\x11RoundTripsMsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1aR\n\x12SlowTransfersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.matchengine.v1.SlowTransfer:\x02\x38\x01\x42\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms"*\n\x0bLogPosition\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04"8\n\x0cSlowTransfer\x12\x13\n\x0bis_snapshot\x18\x01 \x01(\x08\x12\x13\n\x0b\x65ntry_bytes\x18\x02 \x01(\x04"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels"\x0f\n\rBackupRequest"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c"\x0e\n\x0cTraceRequest"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\x8b\x02\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse"\x00\x12[\n\x0cSnapshotTurn\x12#.matchengine.v1.SnapshotTurnRequest\x1a$.matchengine.v1.SnapshotTurnResponse"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse"\x00\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3'
-)
+
+
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1\"\x12\n\x10ReadIndexRequest\"\"\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04\"\x12\n\x10ReadClockRequest\"\xd5\x01\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x43\n\tchecksums\x18\x04 \x03(\x0b\x32\x30.matchengine.v1.ReadClockResponse.ChecksumsEntry\x1aJ\n\x0e\x43hecksumsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\'\n\x05value\x18\x02 \x01(\x0b\x32\x18.matchengine.v1.Checksum:\x02\x38\x01\"\x9e\x01\n\x08\x43hecksum\x12\n\n\x02\x61t\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c\x12\x36\n\x07\x65\x61rlier\x18\x03 \x03(\x0b\x32%.matchengine.v1.Checksum.EarlierEntry\x12\x0f\n\x07program\x18\x04 \x01(\x0c\x1a.\n\x0c\x45\x61rlierEntry\x12\x0b\n\x03key\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"O\n\x13SnapshotTurnRequest\x12\x17\n\x0fneeds_successor\x18\x01 \x01(\x08\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0e\n\x06turn_s\x18\x03 \x01(\r\"h\n\x14SnapshotTurnResponse\x12\x11\n\tdue_index\x18\x01 \x01(\x04\x12\x13\n\x0bhas_claimed\x18\x02 \x01(\x08\x12\x10\n\x08\x63\x61n_lead\x18\x03 \x01(\x08\x12\x16\n\x0esnapshot_index\x18\x04 \x01(\x04\"4\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\x12\x0f\n\x07\x63lasses\x18\x02 \x01(\x08\"\xc5\t\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\t\x12\x0f\n\x07\x63lasses\x18\x19 \x01(\x0c\x12\x0f\n\x07members\x18\x1a \x03(\t\x12\x0c\n\x04time\x18\x1b \x01(\x03\x12\x16\n\x0esnapshot_fault\x18\x1c \x01(\t\x12\x1a\n\x12snapshotting_voter\x18\x1d \x01(\t\x12H\n\x0eround_trips_ms\x18\x1e \x03(\x0b\x32\x30.matchengine.v1.StatusResponse.RoundTripsMsEntry\x12\x17\n\x0f\x63ommit_stall_ms\x18\x1f \x01(\x04\x12\x15\n\rapply_idle_ms\x18  \x01(\x04\x12\x1c\n\x14\x65\x61rlier_commit_index\x18! \x01(\x04\x12I\n\x0eslow_transfers\x18\" \x03(\x0b\x32\x31.matchengine.v1.StatusResponse.SlowTransfersEntry\x12\x16\n\x0e\x61waited_voters\x18# \x03(\t\x12\x32\n\rapplied_terms\x18$ \x03(\x0b\x32\x1b.matchengine.v1.LogPosition\x12\x11\n\tlog_fault\x18% \x01(\t\x1a\x33\n\x11RoundTripsMsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1aR\n\x12SlowTransfersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.matchengine.v1.SlowTransfer:\x02\x38\x01\x42\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms\"*\n\x0bLogPosition\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\"8\n\x0cSlowTransfer\x12\x13\n\x0bis_snapshot\x18\x01 \x01(\x08\x12\x13\n\x0b\x65ntry_bytes\x18\x02 \x01(\x04\"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r\"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels\"\x0f\n\rBackupRequest\"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cTraceRequest\"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us\"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\x8b\x02\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse\"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse\"\x00\x12[\n\x0cSnapshotTurn\x12#.matchengine.v1.SnapshotTurnRequest\x1a$.matchengine.v1.SnapshotTurnResponse\"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse\"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse\"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse\"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse\"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse\"\x00\x42\x1eZ\x1cmatchengine/v1;matchenginev1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
-_builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, "matchengine.v1.cluster_pb2", _globals)
+_builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'matchengine.v1.cluster_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-    _globals["DESCRIPTOR"]._loaded_options = None
-    _globals["DESCRIPTOR"]._serialized_options = b"Z\034matchengine/v1;matchenginev1"
-    _globals["_READCLOCKRESPONSE_CHECKSUMSENTRY"]._loaded_options = None
-    _globals["_READCLOCKRESPONSE_CHECKSUMSENTRY"]._serialized_options = b"8\001"
-    _globals["_CHECKSUM_EARLIERENTRY"]._loaded_options = None
-    _globals["_CHECKSUM_EARLIERENTRY"]._serialized_options = b"8\001"
-    _globals["_STATUSRESPONSE_ROUNDTRIPSMSENTRY"]._loaded_options = None
-    _globals["_STATUSRESPONSE_ROUNDTRIPSMSENTRY"]._serialized_options = b"8\001"
-    _globals["_STATUSRESPONSE_SLOWTRANSFERSENTRY"]._loaded_options = None
-    _globals["_STATUSRESPONSE_SLOWTRANSFERSENTRY"]._serialized_options = b"8\001"
-    _globals["_TRACERESPONSE_ACKNOWLEDGEDUSENTRY"]._loaded_options = None
-    _globals["_TRACERESPONSE_ACKNOWLEDGEDUSENTRY"]._serialized_options = b"8\001"
-    _globals["_SERVERROLE"]._serialized_start = 2859
-    _globals["_SERVERROLE"]._serialized_end = 3034
-    _globals["_READINDEXREQUEST"]._serialized_start = 48
-    _globals["_READINDEXREQUEST"]._serialized_end = 66
-    _globals["_READINDEXRESPONSE"]._serialized_start = 68
-    _globals["_READINDEXRESPONSE"]._serialized_end = 102
-    _globals["_READCLOCKREQUEST"]._serialized_start = 104
-    _globals["_READCLOCKREQUEST"]._serialized_end = 122
-    _globals["_READCLOCKRESPONSE"]._serialized_start = 125
-    _globals["_READCLOCKRESPONSE"]._serialized_end = 338
-    _globals["_READCLOCKRESPONSE_CHECKSUMSENTRY"]._serialized_start = 264
-    _globals["_READCLOCKRESPONSE_CHECKSUMSENTRY"]._serialized_end = 338
-    _globals["_CHECKSUM"]._serialized_start = 341
-    _globals["_CHECKSUM"]._serialized_end = 499
-    _globals["_CHECKSUM_EARLIERENTRY"]._serialized_start = 453
-    _globals["_CHECKSUM_EARLIERENTRY"]._serialized_end = 499
-    _globals["_SNAPSHOTTURNREQUEST"]._serialized_start = 501
-    _globals["_SNAPSHOTTURNREQUEST"]._serialized_end = 580
-    _globals["_SNAPSHOTTURNRESPONSE"]._serialized_start = 582
-    _globals["_SNAPSHOTTURNRESPONSE"]._serialized_end = 686
-    _globals["_STATUSREQUEST"]._serialized_start = 688
-    _globals["_STATUSREQUEST"]._serialized_end = 740
-    _globals["_STATUSRESPONSE"]._serialized_start = 743
-    _globals["_STATUSRESPONSE"]._serialized_end = 1964
-    _globals["_STATUSRESPONSE_ROUNDTRIPSMSENTRY"]._serialized_start = 1789
-    _globals["_STATUSRESPONSE_ROUNDTRIPSMSENTRY"]._serialized_end = 1840
-    _globals["_STATUSRESPONSE_SLOWTRANSFERSENTRY"]._serialized_start = 1842
-    _globals["_STATUSRESPONSE_SLOWTRANSFERSENTRY"]._serialized_end = 1924
-    _globals["_LOGPOSITION"]._serialized_start = 1966
-    _globals["_LOGPOSITION"]._serialized_end = 2008
-    _globals["_SLOWTRANSFER"]._serialized_start = 2010
-    _globals["_SLOWTRANSFER"]._serialized_end = 2066
-    _globals["_FEATURELEVELS"]._serialized_start = 2068
-    _globals["_FEATURELEVELS"]._serialized_end = 2117
-    _globals["_UPGRADEREQUEST"]._serialized_start = 2119
-    _globals["_UPGRADEREQUEST"]._serialized_end = 2199
-    _globals["_UPGRADERESPONSE"]._serialized_start = 2202
-    _globals["_UPGRADERESPONSE"]._serialized_end = 2374
-    _globals["_BACKUPREQUEST"]._serialized_start = 2376
-    _globals["_BACKUPREQUEST"]._serialized_end = 2391
-    _globals["_BACKUPRESPONSE"]._serialized_start = 2393
-    _globals["_BACKUPRESPONSE"]._serialized_end = 2423
-    _globals["_TRACEREQUEST"]._serialized_start = 2425
-    _globals["_TRACEREQUEST"]._serialized_end = 2439
-    _globals["_TRACERESPONSE"]._serialized_start = 2442
-    _globals["_TRACERESPONSE"]._serialized_end = 2719
-    _globals["_TRACERESPONSE_ACKNOWLEDGEDUSENTRY"]._serialized_start = 2651
-    _globals["_TRACERESPONSE_ACKNOWLEDGEDUSENTRY"]._serialized_end = 2704
-    _globals["_MEMBERLEVELS"]._serialized_start = 2721
-    _globals["_MEMBERLEVELS"]._serialized_end = 2811
-    _globals["_HOLDREQUEST"]._serialized_start = 2813
-    _globals["_HOLDREQUEST"]._serialized_end = 2840
-    _globals["_HOLDRESPONSE"]._serialized_start = 2842
-    _globals["_HOLDRESPONSE"]._serialized_end = 2856
-    _globals["_PEER"]._serialized_start = 3037
-    _globals["_PEER"]._serialized_end = 3304
-    _globals["_QUIESCENCE"]._serialized_start = 3306
-    _globals["_QUIESCENCE"]._serialized_end = 3389
-    _globals["_CLUSTER"]._serialized_start = 3392
-    _globals["_CLUSTER"]._serialized_end = 3703
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\034matchengine/v1;matchenginev1'
+  _globals['_READCLOCKRESPONSE_CHECKSUMSENTRY']._loaded_options = None
+  _globals['_READCLOCKRESPONSE_CHECKSUMSENTRY']._serialized_options = b'8\001'
+  _globals['_CHECKSUM_EARLIERENTRY']._loaded_options = None
+  _globals['_CHECKSUM_EARLIERENTRY']._serialized_options = b'8\001'
+  _globals['_STATUSRESPONSE_ROUNDTRIPSMSENTRY']._loaded_options = None
+  _globals['_STATUSRESPONSE_ROUNDTRIPSMSENTRY']._serialized_options = b'8\001'
+  _globals['_STATUSRESPONSE_SLOWTRANSFERSENTRY']._loaded_options = None
+  _globals['_STATUSRESPONSE_SLOWTRANSFERSENTRY']._serialized_options = b'8\001'
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._loaded_options = None
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_options = b'8\001'
+  _globals['_SERVERROLE']._serialized_start=2859
+  _globals['_SERVERROLE']._serialized_end=3034
+  _globals['_READINDEXREQUEST']._serialized_start=48
+  _globals['_READINDEXREQUEST']._serialized_end=66
+  _globals['_READINDEXRESPONSE']._serialized_start=68
+  _globals['_READINDEXRESPONSE']._serialized_end=102
+  _globals['_READCLOCKREQUEST']._serialized_start=104
+  _globals['_READCLOCKREQUEST']._serialized_end=122
+  _globals['_READCLOCKRESPONSE']._serialized_start=125
+  _globals['_READCLOCKRESPONSE']._serialized_end=338
+  _globals['_READCLOCKRESPONSE_CHECKSUMSENTRY']._serialized_start=264
+  _globals['_READCLOCKRESPONSE_CHECKSUMSENTRY']._serialized_end=338
+  _globals['_CHECKSUM']._serialized_start=341
+  _globals['_CHECKSUM']._serialized_end=499
+  _globals['_CHECKSUM_EARLIERENTRY']._serialized_start=453
+  _globals['_CHECKSUM_EARLIERENTRY']._serialized_end=499
+  _globals['_SNAPSHOTTURNREQUEST']._serialized_start=501
+  _globals['_SNAPSHOTTURNREQUEST']._serialized_end=580
+  _globals['_SNAPSHOTTURNRESPONSE']._serialized_start=582
+  _globals['_SNAPSHOTTURNRESPONSE']._serialized_end=686
+  _globals['_STATUSREQUEST']._serialized_start=688
+  _globals['_STATUSREQUEST']._serialized_end=740
+  _globals['_STATUSRESPONSE']._serialized_start=743
+  _globals['_STATUSRESPONSE']._serialized_end=1964
+  _globals['_STATUSRESPONSE_ROUNDTRIPSMSENTRY']._serialized_start=1789
+  _globals['_STATUSRESPONSE_ROUNDTRIPSMSENTRY']._serialized_end=1840
+  _globals['_STATUSRESPONSE_SLOWTRANSFERSENTRY']._serialized_start=1842
+  _globals['_STATUSRESPONSE_SLOWTRANSFERSENTRY']._serialized_end=1924
+  _globals['_LOGPOSITION']._serialized_start=1966
+  _globals['_LOGPOSITION']._serialized_end=2008
+  _globals['_SLOWTRANSFER']._serialized_start=2010
+  _globals['_SLOWTRANSFER']._serialized_end=2066
+  _globals['_FEATURELEVELS']._serialized_start=2068
+  _globals['_FEATURELEVELS']._serialized_end=2117
+  _globals['_UPGRADEREQUEST']._serialized_start=2119
+  _globals['_UPGRADEREQUEST']._serialized_end=2199
+  _globals['_UPGRADERESPONSE']._serialized_start=2202
+  _globals['_UPGRADERESPONSE']._serialized_end=2374
+  _globals['_BACKUPREQUEST']._serialized_start=2376
+  _globals['_BACKUPREQUEST']._serialized_end=2391
+  _globals['_BACKUPRESPONSE']._serialized_start=2393
+  _globals['_BACKUPRESPONSE']._serialized_end=2423
+  _globals['_TRACEREQUEST']._serialized_start=2425
+  _globals['_TRACEREQUEST']._serialized_end=2439
+  _globals['_TRACERESPONSE']._serialized_start=2442
+  _globals['_TRACERESPONSE']._serialized_end=2719
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_start=2651
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_end=2704
+  _globals['_MEMBERLEVELS']._serialized_start=2721
+  _globals['_MEMBERLEVELS']._serialized_end=2811
+  _globals['_HOLDREQUEST']._serialized_start=2813
+  _globals['_HOLDREQUEST']._serialized_end=2840
+  _globals['_HOLDRESPONSE']._serialized_start=2842
+  _globals['_HOLDRESPONSE']._serialized_end=2856
+  _globals['_PEER']._serialized_start=3037
+  _globals['_PEER']._serialized_end=3304
+  _globals['_QUIESCENCE']._serialized_start=3306
+  _globals['_QUIESCENCE']._serialized_end=3389
+  _globals['_CLUSTER']._serialized_start=3392
+  _globals['_CLUSTER']._serialized_end=3703
 # @@protoc_insertion_point(module_scope)

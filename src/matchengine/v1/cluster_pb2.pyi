@@ -15,7 +15,6 @@ class ServerRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SERVER_ROLE_CANDIDATE: _ClassVar[ServerRole]
     SERVER_ROLE_LEADER: _ClassVar[ServerRole]
     SERVER_ROLE_SHUTDOWN: _ClassVar[ServerRole]
-
 SERVER_ROLE_UNSPECIFIED: ServerRole
 SERVER_ROLE_FOLLOWER: ServerRole
 SERVER_ROLE_PRE_CANDIDATE: ServerRole
@@ -46,7 +45,6 @@ class ReadClockResponse(_message.Message):
         key: str
         value: Checksum
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Checksum, _Mapping]] = ...) -> None: ...
-
     TIME_NS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -55,13 +53,7 @@ class ReadClockResponse(_message.Message):
     id: str
     cluster_id: str
     checksums: _containers.MessageMap[str, Checksum]
-    def __init__(
-        self,
-        time_ns: _Optional[int] = ...,
-        id: _Optional[str] = ...,
-        cluster_id: _Optional[str] = ...,
-        checksums: _Optional[_Mapping[str, Checksum]] = ...,
-    ) -> None: ...
+    def __init__(self, time_ns: _Optional[int] = ..., id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., checksums: _Optional[_Mapping[str, Checksum]] = ...) -> None: ...
 
 class Checksum(_message.Message):
     __slots__ = ("at", "value", "earlier", "program")
@@ -72,7 +64,6 @@ class Checksum(_message.Message):
         key: int
         value: bytes
         def __init__(self, key: _Optional[int] = ..., value: _Optional[bytes] = ...) -> None: ...
-
     AT_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     EARLIER_FIELD_NUMBER: _ClassVar[int]
@@ -81,13 +72,7 @@ class Checksum(_message.Message):
     value: bytes
     earlier: _containers.ScalarMap[int, bytes]
     program: bytes
-    def __init__(
-        self,
-        at: _Optional[int] = ...,
-        value: _Optional[bytes] = ...,
-        earlier: _Optional[_Mapping[int, bytes]] = ...,
-        program: _Optional[bytes] = ...,
-    ) -> None: ...
+    def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ..., earlier: _Optional[_Mapping[int, bytes]] = ..., program: _Optional[bytes] = ...) -> None: ...
 
 class SnapshotTurnRequest(_message.Message):
     __slots__ = ("needs_successor", "address", "turn_s")
@@ -97,9 +82,7 @@ class SnapshotTurnRequest(_message.Message):
     needs_successor: bool
     address: str
     turn_s: int
-    def __init__(
-        self, needs_successor: _Optional[bool] = ..., address: _Optional[str] = ..., turn_s: _Optional[int] = ...
-    ) -> None: ...
+    def __init__(self, needs_successor: _Optional[bool] = ..., address: _Optional[str] = ..., turn_s: _Optional[int] = ...) -> None: ...
 
 class SnapshotTurnResponse(_message.Message):
     __slots__ = ("due_index", "has_claimed", "can_lead", "snapshot_index")
@@ -111,13 +94,7 @@ class SnapshotTurnResponse(_message.Message):
     has_claimed: bool
     can_lead: bool
     snapshot_index: int
-    def __init__(
-        self,
-        due_index: _Optional[int] = ...,
-        has_claimed: _Optional[bool] = ...,
-        can_lead: _Optional[bool] = ...,
-        snapshot_index: _Optional[int] = ...,
-    ) -> None: ...
+    def __init__(self, due_index: _Optional[int] = ..., has_claimed: _Optional[bool] = ..., can_lead: _Optional[bool] = ..., snapshot_index: _Optional[int] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ("state_hash", "classes")
@@ -128,45 +105,7 @@ class StatusRequest(_message.Message):
     def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = (
-        "id",
-        "address",
-        "role",
-        "term",
-        "leader_id",
-        "leader_address",
-        "first_index",
-        "last_index",
-        "commit_index",
-        "applied_index",
-        "snapshot_index",
-        "state_hash",
-        "fsync_us",
-        "terms_seen",
-        "resident_bytes",
-        "last_contact_ms",
-        "active_levels",
-        "newest_levels",
-        "server_role",
-        "order_entry",
-        "clock_offset_ms",
-        "certificate_ends_at",
-        "authority_ends_at",
-        "cluster_id",
-        "classes",
-        "members",
-        "time",
-        "snapshot_fault",
-        "snapshotting_voter",
-        "round_trips_ms",
-        "commit_stall_ms",
-        "apply_idle_ms",
-        "earlier_commit_index",
-        "slow_transfers",
-        "awaited_voters",
-        "applied_terms",
-        "log_fault",
-    )
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers", "awaited_voters", "applied_terms", "log_fault")
     class RoundTripsMsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -174,17 +113,13 @@ class StatusResponse(_message.Message):
         key: str
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
-
     class SlowTransfersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
         key: str
         value: SlowTransfer
-        def __init__(
-            self, key: _Optional[str] = ..., value: _Optional[_Union[SlowTransfer, _Mapping]] = ...
-        ) -> None: ...
-
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[SlowTransfer, _Mapping]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -259,46 +194,7 @@ class StatusResponse(_message.Message):
     awaited_voters: _containers.RepeatedScalarFieldContainer[str]
     applied_terms: _containers.RepeatedCompositeFieldContainer[LogPosition]
     log_fault: str
-    def __init__(
-        self,
-        id: _Optional[str] = ...,
-        address: _Optional[str] = ...,
-        role: _Optional[str] = ...,
-        term: _Optional[int] = ...,
-        leader_id: _Optional[str] = ...,
-        leader_address: _Optional[str] = ...,
-        first_index: _Optional[int] = ...,
-        last_index: _Optional[int] = ...,
-        commit_index: _Optional[int] = ...,
-        applied_index: _Optional[int] = ...,
-        snapshot_index: _Optional[int] = ...,
-        state_hash: _Optional[bytes] = ...,
-        fsync_us: _Optional[float] = ...,
-        terms_seen: _Optional[int] = ...,
-        resident_bytes: _Optional[int] = ...,
-        last_contact_ms: _Optional[int] = ...,
-        active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ...,
-        newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ...,
-        server_role: _Optional[_Union[ServerRole, str]] = ...,
-        order_entry: _Optional[str] = ...,
-        clock_offset_ms: _Optional[float] = ...,
-        certificate_ends_at: _Optional[int] = ...,
-        authority_ends_at: _Optional[int] = ...,
-        cluster_id: _Optional[str] = ...,
-        classes: _Optional[bytes] = ...,
-        members: _Optional[_Iterable[str]] = ...,
-        time: _Optional[int] = ...,
-        snapshot_fault: _Optional[str] = ...,
-        snapshotting_voter: _Optional[str] = ...,
-        round_trips_ms: _Optional[_Mapping[str, float]] = ...,
-        commit_stall_ms: _Optional[int] = ...,
-        apply_idle_ms: _Optional[int] = ...,
-        earlier_commit_index: _Optional[int] = ...,
-        slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ...,
-        awaited_voters: _Optional[_Iterable[str]] = ...,
-        applied_terms: _Optional[_Iterable[_Union[LogPosition, _Mapping]]] = ...,
-        log_fault: _Optional[str] = ...,
-    ) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ..., awaited_voters: _Optional[_Iterable[str]] = ..., applied_terms: _Optional[_Iterable[_Union[LogPosition, _Mapping]]] = ..., log_fault: _Optional[str] = ...) -> None: ...
 
 class LogPosition(_message.Message):
     __slots__ = ("term", "index")
@@ -330,9 +226,7 @@ class UpgradeRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     levels: FeatureLevels
     dry_run: bool
-    def __init__(
-        self, levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., dry_run: _Optional[bool] = ...
-    ) -> None: ...
+    def __init__(self, levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., dry_run: _Optional[bool] = ...) -> None: ...
 
 class UpgradeResponse(_message.Message):
     __slots__ = ("before", "after", "index", "members")
@@ -344,13 +238,7 @@ class UpgradeResponse(_message.Message):
     after: FeatureLevels
     index: int
     members: _containers.RepeatedCompositeFieldContainer[MemberLevels]
-    def __init__(
-        self,
-        before: _Optional[_Union[FeatureLevels, _Mapping]] = ...,
-        after: _Optional[_Union[FeatureLevels, _Mapping]] = ...,
-        index: _Optional[int] = ...,
-        members: _Optional[_Iterable[_Union[MemberLevels, _Mapping]]] = ...,
-    ) -> None: ...
+    def __init__(self, before: _Optional[_Union[FeatureLevels, _Mapping]] = ..., after: _Optional[_Union[FeatureLevels, _Mapping]] = ..., index: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberLevels, _Mapping]]] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ()
@@ -375,7 +263,6 @@ class TraceResponse(_message.Message):
         key: str
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
-
     INDEX_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     LOGGED_US_FIELD_NUMBER: _ClassVar[int]
@@ -390,16 +277,7 @@ class TraceResponse(_message.Message):
     acknowledged_us: _containers.ScalarMap[str, float]
     committed_us: float
     executed_us: float
-    def __init__(
-        self,
-        index: _Optional[int] = ...,
-        node: _Optional[str] = ...,
-        logged_us: _Optional[float] = ...,
-        durable_us: _Optional[float] = ...,
-        acknowledged_us: _Optional[_Mapping[str, float]] = ...,
-        committed_us: _Optional[float] = ...,
-        executed_us: _Optional[float] = ...,
-    ) -> None: ...
+    def __init__(self, index: _Optional[int] = ..., node: _Optional[str] = ..., logged_us: _Optional[float] = ..., durable_us: _Optional[float] = ..., acknowledged_us: _Optional[_Mapping[str, float]] = ..., committed_us: _Optional[float] = ..., executed_us: _Optional[float] = ...) -> None: ...
 
 class MemberLevels(_message.Message):
     __slots__ = ("id", "address", "newest")
@@ -409,12 +287,7 @@ class MemberLevels(_message.Message):
     id: str
     address: str
     newest: FeatureLevels
-    def __init__(
-        self,
-        id: _Optional[str] = ...,
-        address: _Optional[str] = ...,
-        newest: _Optional[_Union[FeatureLevels, _Mapping]] = ...,
-    ) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., newest: _Optional[_Union[FeatureLevels, _Mapping]] = ...) -> None: ...
 
 class HoldRequest(_message.Message):
     __slots__ = ("term",)
