@@ -260,6 +260,13 @@ class Replica:
         else:
             self._applier.take_snapshot(done)
 
+    def replace_snapshot(self, done: Done) -> None:
+        """Like :meth:`snapshot`, but also if nothing was applied since the last one, whose file is lost."""
+        if self._stopped is not None:
+            done(Failure(StoppedError(str(self._stopped))))
+        else:
+            self._applier.capture(done)
+
     def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
         if self._stopped is not None:
