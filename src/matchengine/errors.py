@@ -214,7 +214,7 @@ class UnstorableStateError(MachineError):
 
 
 class DivergedError(MatchEngineError):
-    """This node's replica differs from a majority of the voters.  The node stops, and refuses to start again.
+    """This node's replica or its history differs from its cluster's.  The node stops, and refuses to start again.
 
     The message names the difference and the remedy.  In a unit test, ``CheckedMachine`` raises this error where
     replicas would differ.

@@ -5,6 +5,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -106,6 +107,17 @@ def test_a_bot_buys_and_the_venue_outlasts_every_kill(tmp_path):
         assert up.returncode == 3
         assert f"web has ended with exit code 1: --listen: cannot bind {again['web']}: the port is in use" in errors
         assert all(map(has_ended, again["pids"].values()))
+
+
+@pytest.mark.ci
+def test_the_first_node_gets_its_lost_directory_back_from_the_others(tmp_path):
+    example_on_free_ports(tmp_path)
+    with started(tmp_path) as (_, first), ExchangeReader(first["nodes"]) as reader:
+        orders = reader.totals().orders
+    shutil.rmtree(tmp_path / "crypto-data" / "node1")
+    with started(tmp_path) as (_, again), ExchangeReader(again["nodes"][0]) as reader:
+        assert reader.totals().orders >= orders > 0
+        assert bitcoins_of_alice(again) == 1
 
 
 @pytest.mark.ci

@@ -172,7 +172,8 @@ def node(
     listen
         host:port to bind if it differs from `address`, for example 0.0.0.0:50051 behind NAT or in a container.
     bootstrap
-        Create a new cluster with this node as its only member. Add the other nodes with `matchengine member add`.
+        Create a new cluster with this node as its only member. Add the other nodes with `matchengine member add`, and
+        then drop this flag: after the loss of its directory, the node would create a second cluster, and stop.
     members
         Create a new cluster with these voters: `nodeA=host:port,nodeB=host:port,...`. Pass the same list to each voter.
     join

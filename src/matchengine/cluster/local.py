@@ -18,6 +18,7 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.contracts.backend import BackendName
+from matchengine.replication.storage.applied_file import has_applied
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 __all__ = ["ClusterEngine", "LocalCluster"]
@@ -80,12 +81,14 @@ class LocalCluster:
     ) -> None:
         require_engine(engine)
         ports = free_addresses(size) if order_entry else [""] * size
+        #: Whether the others have data.  The first node must then not found a cluster, even if it has lost its own.
+        self.has_history = any(has_applied(folder / f"node{number}") for number in range(2, size + 1))
         self.nodes = [
             NodeProcess(
                 f"node{number}",
                 address,
                 folder,
-                bootstrap=number == 1,
+                bootstrap=number == 1 and not self.has_history,
                 engine=engine_of(engine, number),
                 profile=profile,
                 order_entry=port,

@@ -99,7 +99,8 @@ class RunningVenue(DeclaredVenue):
             child.locks = (lock,)
         founder = self.cluster.nodes[0]
         config = NodeConfig(founder.id, founder.address, founder.data_dir, bootstrap=True, engine=founder.engine)
-        await self._trade_the_past(config, time.time_ns)
+        if not self.cluster.has_history:
+            await self._trade_the_past(config, time.time_ns)
         self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
         await self.cluster.start()
         for node in self.cluster.nodes:

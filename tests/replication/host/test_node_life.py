@@ -24,9 +24,10 @@ from matchengine.replication.host import host
 from matchengine.replication.host.host import membership_hint
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.messages import InstallSnapshot
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.raft import Raft
 from matchengine.replication.raft.ready import SoftState
-from matchengine.replication.raft.types import Configuration, Entry, Role, Server, SnapshotMeta
+from matchengine.replication.raft.types import NO_DEBT, Configuration, Entry, Role, Server, SnapshotMeta
 from matchengine.replication.transport import wire
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
@@ -109,6 +110,7 @@ async def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, monke
     # Client and node share a loop here, which a busy machine can stop for longer than the usual farewell.
     monkeypatch.setattr(host, "_FAREWELL_S", 1.5)
     running = await led(node(tmp_path, Counter()))
+    await running.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", "127.0.0.1:1"))
     request = pb.RequestVoteRequest(rpc_header=wire.make_header("b", "h:1"), term=1)
     async with grpc.aio.insecure_channel(running.config.address) as channel:
         stub = RaftTransportStub(channel)
@@ -211,6 +213,7 @@ async def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_pa
     """Nothing else may ever be written: a follower without news would refuse its leader's snapshots for ever."""
     follower = RaftNode(NodeConfig("a", free_addresses(1)[0], tmp_path / "a"), Counter())
     await follower.start()
+    follower.group.backend.owe(NO_DEBT, 0)  # its scripted leader cannot be asked
     boss = wire.make_header("boss", "127.0.0.1:1")
     members = Configuration((Server("a", follower.config.address), Server("boss", "127.0.0.1:1")))
     offer = InstallSnapshot(5, SnapshotMeta(9, 4, members, 1, 1))
@@ -220,6 +223,7 @@ async def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_pa
         heartbeat = pb.AppendEntriesRequest(rpc_header=boss, term=5, leader=b"127.0.0.1:1")
         assert (await stub.AppendEntries(heartbeat)).success  # the term is written, and nothing more will be
         shutil.rmtree(tmp_path / "a" / "snapshots")
+        (tmp_path / "a" / "snapshots").touch()  # a directory that is only gone would be made again
         with pytest.raises(grpc.aio.AioRpcError, match="creating"):
             await stub.InstallSnapshot(iter([first, wire.encode_snapshot_data(first.rpc_header, b"1")]))
         with pytest.raises(StorageError, match=r"creating .* restart the node"):

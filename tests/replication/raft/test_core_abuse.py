@@ -208,5 +208,6 @@ def test_entries_that_a_snapshot_replaced_are_compared_by_term(
 def test_a_snapshot_of_another_history_is_no_success(index: int, term: int, success: bool) -> None:
     """It does not take the state machine back either."""
     bench = _behind_a_snapshot()
-    assert bench.ask(InstallSnapshot(5, SnapshotMeta(index, term, MEMBERS, 1))).success is success
+    answer = bench.receive(InstallSnapshot(5, SnapshotMeta(index, term, MEMBERS, 1)))
+    assert answer.response.success if success else bench.ready[-1].contradiction
     assert bench.status.commit_index == 10

@@ -236,7 +236,7 @@ def test_7_a_snapshot_never_takes_the_state_machine_back() -> None:
     bench = Bench(*[3] * 14, trailing_entries=0)
     bench.ask(AppendEntries(3, 15, 3, (), 15))
     assert bench.ask(InstallSnapshot(3, META)).success
-    assert not bench.ask(InstallSnapshot(3, SnapshotMeta(10, 2, MEMBERS, 1))).success
+    assert "is committed here" in bench.receive(InstallSnapshot(3, SnapshotMeta(10, 2, MEMBERS, 1))).error
     bench.raft.step(SnapshotTaken(SnapshotMeta(14, 3, MEMBERS, 1)))
     assert bench.ask(InstallSnapshot(3, META)).success, "what is compacted away is committed"
     assert all(r.restore is None and r.receive is None for r in bench.ready)

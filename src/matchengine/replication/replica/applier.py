@@ -121,7 +121,6 @@ class Applier:
         self._may_snapshot = may_snapshot
         self._timer = timer or StepTimer()
         self._terms = terms or AppliedTerms()
-        self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
         #: Set when a long command has ended, or a batch has used up its bytes or its time; :meth:`go_on` clears it.
@@ -151,8 +150,7 @@ class Applier:
         self._applied_term: Term = 0
         self._configuration = Configuration()
         self._configuration_index: Index = 0
-        self._entries_since_snapshot = 0
-        self._bytes_since_snapshot = 0
+        self._start_counting()
         self._due_bytes = policy.bytes
         self._head_start = policy.head_start
         if snapshot is not None:

@@ -9,8 +9,10 @@ disk than a rename, and a missing or damaged file counts as empty.
 
 from __future__ import annotations
 
+import os
 import struct
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from google_crc32c import extend
@@ -22,6 +24,7 @@ from matchengine.replication.storage.files import read_file, replace_file, write
 FORMAT_VERSION: Final = 1
 #: So many fit into a sector of 512 bytes, which a disk writes whole or not at all.
 MAX_POSITIONS: Final = 30
+_NAME: Final = "applied"
 _MAGIC: Final = b"MEAPPLID"
 _HEADER: Final = struct.Struct("<8sII")  # magic, format version, number of positions; then those, zeros and a CRC32C
 _POSITION: Final = struct.Struct("<QQ")  # term, index
@@ -29,10 +32,15 @@ _CHECKSUM: Final = struct.Struct("<I")
 _CHECKED_BYTES: Final = _HEADER.size + MAX_POSITIONS * _POSITION.size
 
 
+def has_applied(directory: Path) -> bool:
+    """Whether the node in ``directory`` is known to have applied any entry."""
+    return os.path.exists(directory / _NAME)
+
+
 def read_applied(data_dir: DataDir) -> tuple[Position, ...]:
     """The positions that were last written, oldest first; none if the file cannot be used.  Blocks."""
     try:
-        data = read_file(data_dir.fs, data_dir.applied_path, _CHECKED_BYTES + _CHECKSUM.size)
+        data = read_file(data_dir.fs, data_dir.path / _NAME, _CHECKED_BYTES + _CHECKSUM.size)
     except OSError:
         return ()
     checked = data[:_CHECKED_BYTES]
@@ -50,10 +58,11 @@ def write_applied(data_dir: DataDir, positions: Sequence[Position]) -> None:
     checked = (header + b"".join(_POSITION.pack(*position) for position in positions)).ljust(_CHECKED_BYTES, b"\0")
     record = checked + _CHECKSUM.pack(extend(0, checked))
     fs = data_dir.fs
-    if not fs.exists(data_dir.applied_path):
-        replace_file(fs, data_dir.applied_path, record)
+    path = data_dir.path / _NAME
+    if not fs.exists(path):
+        replace_file(fs, path, record)
         return
-    handle = fs.open(data_dir.applied_path, writable=True)
+    handle = fs.open(path, writable=True)
     try:
         write_all(fs, handle, record, 0)
         fs.fdatasync(handle)

@@ -1,0 +1,88 @@
+"""Nodes of an exchange lose their disks while it trades, and are killed again while they catch up."""
+
+import asyncio
+import shutil
+from contextlib import suppress
+from itertools import count
+
+import grpc
+import pytest
+from running_nodes import TIMEOUT_S, RunningNode
+
+from async_waiting import until
+from matchengine import BUY, ExchangeClient, ExchangeReader
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.replication.host.peer_reports import DEBT_KEY
+
+ROUNDS = 6
+TRADERS = 16
+MAX_ORDERS = 400_000
+
+
+async def stats_of(cluster, node):
+    with suppress(grpc.aio.AioRpcError):
+        return dict(await cluster.admin.stats(node.address))
+    return {}
+
+
+async def lose_disk(cluster, victim):
+    """Returns whether the second kill came before the node had caught up."""
+    victim.kill()
+    shutil.rmtree(victim.data_dir)
+    victim.start()
+
+    async def has_begun():
+        return int((await stats_of(cluster, victim)).get("last_log_index", 0)) > 1
+
+    await until(has_begun, pause_s=0.001)
+    # A blackout.  The leader starts last, so that the node has to keep its promises beside the other follower.
+    victim.kill()
+    leader = await cluster.leader()
+    (other,) = (node for node in cluster.nodes if node not in (victim, leader))
+    leader.kill()
+    other.kill()
+    victim.start()
+    has_debt = DEBT_KEY in await until(lambda: stats_of(cluster, victim))
+    other.start()
+    await until(lambda: stats_of(cluster, other))
+    leader.start()
+    for node in cluster.nodes:
+        await cluster.caught_up(node)
+    return has_debt
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
+async def test_every_acknowledged_order_outlasts_wipes_and_restarts_during_the_catch_up(tmp_path, engine, go_programs):
+    cluster = LocalCluster(3, tmp_path, engine)
+    members = ",".join(f"{node.id}={node.address}" for node in cluster.nodes)
+    cluster.nodes = [
+        RunningNode(node.id, node.address, tmp_path, "--members", members, engine=node.engine) for node in cluster.nodes
+    ]
+    acknowledged, numbers, is_over = [], count(), asyncio.Event()
+
+    async def trade(client):
+        while not is_over.is_set() and (number := next(numbers)) < MAX_ORDERS:
+            await client.new_order("ACME", BUY, "1", "1", cl_ord_id=number + 1)
+            acknowledged.append(number + 1)
+
+    try:
+        await cluster.start()
+        async with ExchangeClient(cluster.addresses, timeout_s=TIMEOUT_S) as client:
+            await client.add_instrument("ACME", "1", "1")
+            traders = asyncio.gather(*(trade(client) for _ in range(TRADERS)))
+            restarts_in_debt = 0
+            for number in range(ROUNDS):
+                enough = len(acknowledged) + 5000
+                await until(lambda enough=enough: len(acknowledged) >= enough or traders.done())
+                restarts_in_debt += await lose_disk(cluster, cluster.nodes[number % 3])
+            is_over.set()
+            await traders
+        async with ExchangeReader(cluster.addresses, timeout_s=TIMEOUT_S) as reader:
+            resting = [int(order.cl_ord_id) for order in await reader.open_orders()]
+        assert sorted(resting) == sorted(acknowledged)
+        assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
+        assert restarts_in_debt, "each node had caught up before it was killed"
+    finally:
+        is_over.set()
+        await cluster.stop()
