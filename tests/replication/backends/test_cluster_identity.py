@@ -78,6 +78,8 @@ async def test_a_node_that_starts_again_refuses_other_clusters_before_it_has_a_l
 async def test_a_foreign_node_at_the_address_of_a_member_gets_no_entries(nodes, engine, caplog, capfd):
     own, other = await nodes.led(machine=program()), await nodes.led("b", machine=program())
     refusal = f"belongs to cluster {await kept_identity(other)}, not to {await kept_identity(own)}"
+    # As if it had had other members.  A lone founder would stop, because the caller lists it.
+    other.group.backend.data_dir.keep_lone_founder(is_lone=False)
     await other.stop()
     await own.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", other.config.address))
     other = await nodes.led("b", machine=program(), address=other.config.address)
