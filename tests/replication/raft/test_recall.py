@@ -73,6 +73,17 @@ def test_the_voters_are_those_of_the_best_log():
     assert (recall.conclusion(), recall.awaited) == (None, ("c", "d"))
 
 
+@pytest.mark.parametrize("founder", ["a", "b", "w"])
+def test_the_old_members_in_a_log_that_is_catching_up_settle_nothing(founder):
+    recall = recall_of(a=report(3, founder, has_debt=True), b=EMPTY, c=report(9, "abcdw"))
+    recall.missed("c")
+    assert recall.conclusion() is None
+
+
+def test_a_voter_without_a_debt_vouches_for_the_members_in_a_longer_log():
+    assert recall_of(a=report(9, has_debt=True), b=report(5)).conclusion() == Recalled(Position(2, 9), 2)
+
+
 def test_an_empty_caller_settles_nothing():
     assert recall_of(a=EMPTY).conclusion() is None
 

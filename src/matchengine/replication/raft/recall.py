@@ -99,10 +99,18 @@ class Recall:
         # Founders have no witness to ask, and must be able to begin with a plain majority.
         is_founding = not self.has_seen_history and is_quorum(reports, voters)
         # If all have answered, there is no more to learn, even if some of them have lost their disks too.
-        have_all_answered = not self.awaited
+        have_all_answered = not self.awaited and self._is_vouched_for(best)
         if not (has_witnesses or is_founding or have_all_answered):
             return None
         return Recalled(best.last, max(report.term for report in reports.values()))
+
+    def _is_vouched_for(self, report: PeerReport) -> bool:
+        """Whether a server without a debt stands behind the voters in ``report``.
+
+        A log that is catching up lists members of long ago, perhaps only a founder that has lost its disk as well.
+        """
+        of_voters = [each for peer, each in self._reports.items() if report.configuration.is_voter(peer)]
+        return any(not each.has_debt for each in (report, *of_voters))
 
     def _best(self) -> PeerReport:
         return max(self._reports.values(), key=lambda report: report.last, default=CANNOT_TELL)
