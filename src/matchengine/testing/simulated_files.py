@@ -322,6 +322,10 @@ class SimulatedFileSystem:
         """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         return path in self._names or path in self._directories
 
+    def is_same_file(self, handle: int, path: Path) -> bool:
+        """See :class:`~matchengine.replication.storage.files.FileSystem`."""
+        return self._handles[handle][1] is self._file(path)
+
     def fsync_dir(self, path: Path) -> None:
         """See :class:`~matchengine.replication.storage.files.FileSystem`."""
         self.fault("fsync_dir", path)

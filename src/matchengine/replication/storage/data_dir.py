@@ -23,9 +23,11 @@ from matchengine.replication.storage.files import (
     advice,
     make_directory,
     read_file,
+    remake_directory,
     replace_file,
     temporary_path,
 )
+from matchengine.replication.storage.losses import find_loss
 from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util.decoded_types import prepared
 
@@ -121,7 +123,7 @@ class DataDir:
         if create and not fs.exists(_node_file(path)):
             make_directory(fs, path)
         _refuse_foreign(fs, path, create)
-        handle = fs.create(path / "lock")
+        handle = fs.create(_lock_file(path))
         try:
             _take_lock(fs, handle, path)
             found = _claim(fs, path, owner)
@@ -165,6 +167,58 @@ class DataDir:
                 replace_file(self.fs, _node_file(self.path), _encode(owner))
                 self._owner = owner
 
+    def losses(self) -> list[str]:
+        """What has happened to node.json and to the lock since they were opened; raises OSError.  Thread-safe."""
+        with self._writing:
+            return [*self._node_file_losses(), *self._lock_losses()]
+
+    def repair(self) -> None:
+        """Create the directory, the lock and node.json again, as far as they are lost.  Thread-safe.
+
+        Raises OSError, or DataDirError if the path now leads to a directory that this node must not overwrite.
+        """
+        with self._writing:
+            if self._lock is None:
+                raise DataDirError(f"{self.path}: the node has released the directory")
+            remake_directory(self.fs, self.path)
+            self._refuse_other_owner()
+            if self._lock_losses():
+                self._lock_again()
+            if self._node_file_losses():
+                replace_file(self.fs, _node_file(self.path), _encode(self._owner))
+            self.fs.fsync_dir(self.path)
+
+    def _node_file_losses(self) -> list[str]:
+        return find_loss(self.fs, _node_file(self.path), lambda _: self._found_owner() == self._owner)
+
+    def _lock_losses(self) -> list[str]:
+        return find_loss(self.fs, _lock_file(self.path), lambda _: True, self._lock)
+
+    def _found_owner(self) -> _NodeFile | None:
+        try:
+            return _load(self.fs, _node_file(self.path))
+        except (FileNotFoundError, DataDirError):
+            return None
+
+    def _refuse_other_owner(self) -> None:
+        found = self._found_owner()
+        if found is None:
+            return
+        is_same_node = (found.engine, found.node_id) == (self._owner.engine, self._owner.node_id)
+        is_same_cluster = found.cluster_id in ("", self._owner.cluster_id)
+        if not is_same_node or not is_same_cluster:
+            raise DataDirError(f"{self.path} now holds the files of another node or cluster")
+
+    def _lock_again(self) -> None:
+        handle = self.fs.create(_lock_file(self.path))
+        try:
+            _take_lock(self.fs, handle, self.path)
+        except BaseException:
+            self.fs.close(handle)
+            raise
+        self.fs.close(self.lock)
+        self._lock = handle
+
     @property
     def lock(self) -> int:
         """The descriptor of the lock.  Except on Windows, a child process that inherits it holds the lock as well."""
@@ -191,6 +245,10 @@ def is_system_file(name: str) -> bool:
 
 def _node_file(path: Path) -> Path:
     return path / "node.json"
+
+
+def _lock_file(path: Path) -> Path:
+    return path / "lock"
 
 
 def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:

@@ -90,6 +90,10 @@ class FileSystem(Protocol):
         """Whether ``path`` exists."""
         ...
 
+    def is_same_file(self, handle: int, path: Path) -> bool:
+        """Whether ``path``, which must exist, still names the file of ``handle``."""
+        ...
+
     def fsync_dir(self, path: Path) -> None:
         """Make the directory's entries durable."""
         ...
@@ -164,6 +168,10 @@ class OsFileSystem:
     def exists(self, path: Path) -> bool:
         """See :meth:`FileSystem.exists`."""
         return os.path.lexists(path)
+
+    def is_same_file(self, handle: int, path: Path) -> bool:
+        """See :meth:`FileSystem.is_same_file`."""
+        return os.path.samestat(os.fstat(handle), os.stat(path))
 
     def fsync_dir(self, path: Path) -> None:
         """See :meth:`FileSystem.fsync_dir`."""
@@ -309,6 +317,12 @@ def make_directory(fs: FileSystem, path: Path) -> None:
         with suppress(FileExistsError):  # another node may create a common parent at the same time
             fs.mkdir(level)
         fs.fsync_dir(level.parent)
+
+
+def remake_directory(fs: FileSystem, path: Path) -> None:
+    """Create ``path`` again if somebody has deleted it while the node runs."""
+    if not fs.exists(path):
+        make_directory(fs, path)
 
 
 def temporary_path(path: Path) -> Path:

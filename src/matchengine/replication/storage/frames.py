@@ -42,12 +42,12 @@ _MARK = 0xAF
 #: The constant mark of format version 1.  "HDR" cannot be mistaken for a count: no segment has that many sectors.
 _MARK_1 = int.from_bytes(b"HDR\xaf", "little")
 _BLANK = bytes(SECTOR)
-_END = b"\xa5END-OF\x5a"
+END_MARK = b"\xa5END-OF\x5a"
 _ENTRY_TYPES = {int(t): t for t in EntryType}
 _NANOSECONDS = 10**9
 
 SEGMENT_HEADER_BYTES = _SEGMENT.size
-FRAME_OVERHEAD_BYTES = _HEADER.size + len(_END)
+FRAME_OVERHEAD_BYTES = _HEADER.size + len(END_MARK)
 
 
 class FormatError(ValueError):
@@ -100,6 +100,11 @@ def entry_bytes(entry: Entry) -> int:
     return _ROW.size + len(entry.data) + len(entry.extensions)
 
 
+def max_frame_bytes(entries: Sequence[Entry]) -> int:
+    """An upper bound for the size of the frame with these entries, with its padding."""
+    return FRAME_OVERHEAD_BYTES + sum(map(entry_bytes, entries)) + 7
+
+
 def encode_frame(entries: Sequence[Entry], salt: int, offset: int) -> bytes:
     """Encode one or more contiguous entries as a frame that will be written at ``offset`` in its segment."""
     parts = [_encode_row(entry) for entry in entries]
@@ -110,7 +115,7 @@ def encode_frame(entries: Sequence[Entry], salt: int, offset: int) -> bytes:
     mark = _MARK << 24 | _blank_sectors(body, offset + _HEADER.size)
     header = _HEADER.pack(_MAGIC, len(body), entries[0].index, len(entries), extend(salt, body), 0, mark)
     checked, ending = header[:_HEADER_CHECKED], header[-_MARK_BYTES:]
-    return b"".join((checked, struct.pack("<I", extend(salt, checked + ending)), ending, body, _END))
+    return b"".join((checked, struct.pack("<I", extend(salt, checked + ending)), ending, body, END_MARK))
 
 
 def _blank_sectors(data: bytes, offset: int) -> int:
@@ -147,7 +152,7 @@ def body_of(data: memoryview, header: FrameHeader, salt: int) -> bytes | None:
     """The frame's body, or None if the checksum or the end mark is wrong."""
     start = header.offset + _HEADER.size
     stop = start + header.body_bytes
-    if bytes(data[stop : header.end]) != _END:
+    if bytes(data[stop : header.end]) != END_MARK:
         return None
     body = bytes(data[start:stop])
     return body if extend(salt, body) == header.checksum else None

@@ -12,12 +12,14 @@ import logging
 import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from matchengine.errors import CorruptionError, StorageError
 from matchengine.replication.raft.types import Entry, Index, Term
 from matchengine.replication.storage import frames
-from matchengine.replication.storage.files import FileSystem, Fuse, open_directory
+from matchengine.replication.storage.files import FileSystem, Fuse, open_directory, remake_directory
+from matchengine.replication.storage.log_copy import LogCopy
 from matchengine.replication.storage.log_end import LogEnd
 from matchengine.replication.storage.recent_syncs import RecentSyncs
 from matchengine.replication.storage.segment import REMEDY, SEGMENT_NAME, Segment, segment_names
@@ -242,6 +244,59 @@ class SegmentedLog:
             # remains a valid lower bound.
             _logger.warning("%(error)s", {"error": error})
 
+    # --- losses while the node runs ---
+
+    def losses(self) -> list[str]:
+        """What has happened to each file that is not as it was written; raises OSError.
+
+        Another thread may change the log meanwhile, but that can look like a loss.
+        """
+        found = [loss for segment in self._segments.copy() for loss in self._losses_of(segment)]
+        return found + self._end.losses()
+
+    def repair(self, copy: LogCopy) -> None:
+        """Write the lost files again from ``copy``, which must end where the synced log does.
+
+        Raises OSError.  That does not blow the fuse: only new files are written, so a repeat relies on no failed sync.
+        """
+        # First, so that a start after a crash in the repair knows how far the log must reach.
+        self._end.repair()
+        remake_directory(self._fs, self._directory)
+        # The newest first: an old segment without its successor would be a gap in a log that could still be opened.
+        for number in reversed(range(len(self._segments))):
+            if self._losses_of(self._segments[number]):
+                self._rewrite(number, copy)
+        self._remove_strays()
+
+    def _losses_of(self, segment: Segment) -> list[str]:
+        return segment.losses(self._handle if segment is self._segments[-1] else None)
+
+    def _rewrite(self, number: int, copy: LogCopy) -> None:
+        lost = self._segments[number]
+        is_newest = lost is self._segments[-1]
+        # The entries before the copy's are compacted, so a snapshot has them.
+        first = max(lost.first, copy.first_index)
+        if first > lost.last and not is_newest:
+            del self._segments[number]
+            return
+        entries = copy.entries[first - copy.first_index : lost.last + 1 - copy.first_index]
+        batches = list(_batches(entries, self._frame_bytes))
+        segment = Segment.create(self._fs, self._directory, first, self._new_salt(), self._segment_bytes, batches)
+        if is_newest:
+            # The old handle stays until there is a new one, so that the node can write on if this fails.
+            handle = self._fs.open(segment.path, writable=True)
+            self._close_handle()
+            self._handle = handle
+        self._segments[number] = segment
+
+    def _remove_strays(self) -> None:
+        """Remove the segments that are not part of the log: the remains of a lost one, or those of an older copy."""
+        own = {segment.path.name for segment in self._segments}
+        for name in segment_names(self._fs, self._directory):
+            if name not in own:
+                self._fs.unlink(self._directory / name)
+        self._fs.fsync_dir(self._directory)
+
     # --- segments ---
 
     def _read_segment(self, segment: Segment, first: Index, last: Index) -> Iterator[Entry]:
@@ -275,13 +330,15 @@ class SegmentedLog:
         self.rotations += 1
 
     def _create(self, first: Index, needed: int = 0) -> Segment:
+        remake_directory(self._fs, self._directory)
         capacity = max(self._segment_bytes, needed)
         return Segment.create(self._fs, self._directory, first, self._new_salt(), capacity)
 
     def _remove(self, segment: Segment) -> None:
-        # One directory sync per file: removals that became durable out of order would leave a gap.
-        self._fs.unlink(segment.path)
-        self._fs.fsync_dir(self._directory)
+        with suppress(FileNotFoundError):  # a lost file that is not needed any more must not stop the node
+            # One directory sync per file: removals that became durable out of order would leave a gap.
+            self._fs.unlink(segment.path)
+            self._fs.fsync_dir(self._directory)
 
     def _settle(self, last: Index) -> None:
         """Durably record ``last`` as the log's end; it must be in the log, or be ``first_index - 1``."""

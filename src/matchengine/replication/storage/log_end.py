@@ -26,6 +26,7 @@ from matchengine.errors import CorruptionError
 from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.types import Index, Term
 from matchengine.replication.storage.files import FileSystem, read_file, replace_file, write_all
+from matchengine.replication.storage.losses import find_loss
 
 FORMAT_VERSION = 1
 _MAGIC: Final = b"MELOGEND"
@@ -83,12 +84,15 @@ class LogEnd:
         """Set the end of the log to ``index``, which may be lower than before; durable on return."""
         record = _encode(index, term)
         if not self._exists:
-            replace_file(self._fs, self.path, record.ljust(_SLOT_BYTES, b"\0") * 2)
+            self._replace(record)
             self._exists = True
         else:
             self._write_both(record)
         self._unsynced = 0
         self.index, self.term = index, term
+
+    def _replace(self, record: bytes) -> None:
+        replace_file(self._fs, self.path, record.ljust(_SLOT_BYTES, b"\0") * 2)
 
     def _write_both(self, record: bytes) -> None:
         """Write both slots even if they are unchanged: after a failed sync, syncing alone may have no effect."""
@@ -111,6 +115,31 @@ class LogEnd:
         if self._handle is not None and self._unsynced:
             self._fs.fdatasync(self._handle)
             self._unsynced = 0
+
+    def losses(self) -> list[str]:
+        """See :func:`find_loss`.  Another thread may call :meth:`note` meanwhile."""
+        return find_loss(self._fs, self.path, self._is_intact, self._handle)
+
+    def repair(self) -> None:
+        """Write the file again if it is lost; durable on return."""
+        if self.losses():
+            self._replace(_encode(self.index, self.term))
+            # The old handle stays until there is a new one, so that a second loss cannot make the next write fail.
+            handle = self._fs.open(self.path, writable=True)
+            self.close()
+            self._handle = handle
+
+    def _is_intact(self, handle: int) -> bool:
+        # Before the read, so that the file can only be ahead.
+        record = (self.index, self.term)
+        data = self._fs.pread(handle, _FILE_BYTES + 1, 0)
+        if len(data) != _FILE_BYTES:
+            return False
+        try:
+            slots = [self._decode(data, start) for start in (0, _SLOT_BYTES)]
+        except CorruptionError:
+            return False
+        return any(slot is not None and slot >= record for slot in slots)
 
     def close(self) -> None:
         """Release the file."""

@@ -6,6 +6,7 @@ import re
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from matchengine.errors import CorruptionError
@@ -13,6 +14,7 @@ from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, publish, reading, temporary_path, write_all
+from matchengine.replication.storage.losses import find_loss
 
 SEGMENT_NAME = re.compile(r"[0-9]{20}\.log")
 #: A segment is loaded into memory whole, so a file above this size is refused as corrupt.  Real segments are far
@@ -55,15 +57,29 @@ class Segment:
         self.capacity = capacity
         self.version = version
         self._blanked = self.end
+        #: The value of ``end`` when :meth:`losses` last found the file intact.
+        self._checked_end = self.end
         self._salt = salt
         self._firsts = array("Q")
         self._offsets = array("Q")
 
     @classmethod
-    def create(cls, fs: FileSystem, directory: Path, first: Index, salt: int, capacity: int) -> Segment:
-        """Create a new, empty, durable segment of ``capacity`` bytes.  It replaces any with the same first index."""
+    def create(
+        cls,
+        fs: FileSystem,
+        directory: Path,
+        first: Index,
+        salt: int,
+        capacity: int,
+        batches: Sequence[Sequence[Entry]] = (),
+    ) -> Segment:
+        """Create a durable segment of at least ``capacity`` bytes, with a frame for each batch.
+
+        It replaces any segment with the same first index.
+        """
+        capacity = max(capacity, frames.SEGMENT_HEADER_BYTES + sum(map(frames.max_frame_bytes, batches)))
         segment = cls(fs, segment_path(directory, first), first, salt, capacity, frames.FORMAT_VERSION)
-        segment._build(())
+        segment._build(batches)
         return segment
 
     @classmethod
@@ -151,6 +167,33 @@ class Segment:
         except frames.FormatError as error:
             raise self._corruption(start, str(error)) from error
 
+    def losses(self, held: int | None) -> list[str]:
+        """See :func:`find_loss`.  Another thread may append meanwhile."""
+        return find_loss(self._fs, self.path, self._is_intact, held)
+
+    def _is_intact(self, handle: int) -> bool:
+        end = self.end
+        if self._fs.size(handle) != self.capacity or not self._has_own_header(handle):
+            return False
+        # An append makes a shortened file long again, with a hole, so the frame of the last check must be there too.
+        if not self._has_frame_until(handle, self._checked_end) or not self._has_frame_until(handle, end):
+            return False
+        self._checked_end = end
+        return True
+
+    def _has_own_header(self, handle: int) -> bool:
+        try:
+            found = frames.decode_segment_header(self._fs.pread(handle, frames.SEGMENT_HEADER_BYTES, 0))
+        except frames.FormatError:
+            return False
+        return found == (self.first, self._salt, self.version)
+
+    def _has_frame_until(self, handle: int, end: int) -> bool:
+        if end == frames.SEGMENT_HEADER_BYTES:
+            return True
+        size = len(frames.END_MARK)
+        return self._fs.pread(handle, size, end - size) == frames.END_MARK
+
     def cut(self, index: Index) -> Segment:
         """Replace the segment atomically and durably by a copy in the newest format that ends before ``index``.
 
@@ -159,10 +202,10 @@ class Segment:
         """
         kept = Segment(self._fs, self.path, self.first, self._salt, self.capacity, frames.FORMAT_VERSION)
         number = bisect_right(self._firsts, index - 1) - 1
-        shared: tuple[Entry, ...] = ()
+        shared: list[tuple[Entry, ...]] = []
         if number >= 0:
             kept._adopt(self, number)
-            shared = tuple(self.read(self._firsts[number], index - 1))
+            shared.append(tuple(self.read(self._firsts[number], index - 1)))
         kept._build(shared)
         return kept
 
@@ -172,17 +215,22 @@ class Segment:
         self.end = other._offsets[frames_kept]
         self.last = other._firsts[frames_kept] - 1
 
-    def _build(self, entries: Sequence[Entry]) -> None:
-        """Write header, adopted frames (from the current file) and ``entries`` to a new file, and publish it."""
+    def _build(self, batches: Sequence[Sequence[Entry]]) -> None:
+        """Write header, adopted frames (from the current file) and ``batches`` to a new file, and publish it."""
         temporary = temporary_path(self.path)
         handle = self._fs.create(temporary)
         try:
             self._fs.fallocate(handle, self.capacity)
             write_all(self._fs, handle, frames.encode_segment_header(self.first, self._salt), 0)
             self._copy_frames(handle)
-            if entries:
-                self.write(handle, entries, self.encode(entries))
+            for batch in batches:
+                self.write(handle, batch, self.encode(batch))
             self._fs.fsync(handle)
+        except OSError:
+            # After a failed repair the node runs on, and needs the space.
+            with suppress(OSError):
+                self._fs.unlink(temporary)
+            raise
         finally:
             self._fs.close(handle)
         publish(self._fs, temporary, self.path)

@@ -52,6 +52,11 @@ class Storage:
         """
         self._fuse.watch(failed)
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether a failure has happened, after which nothing may be written."""
+        return self._fuse.is_blown
+
     def restore(self) -> Restored:
         """Reconcile log and snapshots, and return the state to resume from.
 

@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from queue import SimpleQueue
-from typing import TypeAlias
+from typing import Protocol, TypeAlias
 
 from matchengine.replication.raft.ready import Write
-from matchengine.replication.storage.storage import Storage
 
 _Job: TypeAlias = tuple[Write, Callable[[Exception | None], None]]
+
+
+class Performer(Protocol):
+    """What the thread needs of a storage."""
+
+    def perform(self, writes: Sequence[Write]) -> None:
+        """See :meth:`matchengine.replication.storage.storage.Storage.perform`."""
+        ...
 
 
 class DiskThread:
     """Performs writes on ``storage`` outside the event loop, until the first error."""
 
-    def __init__(self, storage: Storage, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, storage: Performer, loop: asyncio.AbstractEventLoop) -> None:
         self._storage = storage
         self._loop = loop
         self._jobs: SimpleQueue[_Job | None] = SimpleQueue()

@@ -20,6 +20,7 @@ from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
+from matchengine.replication.backends.native.watched_storage import WatchedStorage
 from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.stored_classes import require_fitting_classes
@@ -39,6 +40,7 @@ from matchengine.replication.replica.contracts import InboundCall
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.storage.applied_file import read_applied
 from matchengine.replication.storage.data_dir import DataDir
+from matchengine.replication.storage.repair import RepairableStorage
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
 from matchengine.replication.transport.peer_links import PeerLinks
@@ -82,6 +84,7 @@ class NativeBackend:
         self._shut_down = False
         #: Whether the log began with the founding entry alone, at this start.
         self._founds = False
+        self._is_replacing_snapshot = False
 
     # --- life ------------------------------------------------------------------------------
 
@@ -136,14 +139,16 @@ class NativeBackend:
 
     def _build(self, restored: Restored) -> None:
         config, timing = self._config, self._config.timing
-        self._disk = DiskThread(self._storage, self._loop)
+        watched = WatchedStorage(config.id, RepairableStorage(self._storage, restored, self._snapshot_lost))
+        self._loss_watch = watched.watch
+        self._disk = DiskThread(watched, self._loop)
         self._worker = WorkerThread(self._loop)
         snapshots = self._storage.snapshots
         self._network = GrpcNetwork(
             config.id,
             config.address,
             timing,
-            lambda meta: (meta.size, snapshots.open(meta)),
+            lambda meta: (snapshots.size_of(meta), snapshots.open(meta)),
             self._loop,
             self._links,
             lambda: self.cluster_id,
@@ -174,6 +179,7 @@ class NativeBackend:
         )
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick)
         self._storage.watch(self._storage_failed)
+        self._loss_watch.start()
 
     @property
     def data_dir(self) -> DataDir:
@@ -233,7 +239,8 @@ class NativeBackend:
         await self._network.close()
         self._worker.close()
         # A snapshot that is being written has its file in the directory.
-        if await self._disk.close() and await self._worker.wait_written():
+        is_idle = await self._disk.close() and await self._worker.wait_written()
+        if await self._loss_watch.close() and is_idle:
             await asyncio.to_thread(self._close_files)
 
     # --- driving the replica ---------------------------------------------------------------
@@ -277,6 +284,19 @@ class NativeBackend:
         with contextlib.suppress(RuntimeError):  # the loop is closed: the node has stopped
             self._loop.call_soon_threadsafe(self.replica.stop, error)
 
+    def _snapshot_lost(self) -> None:
+        """Called on the thread that repairs the files, at each attempt."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed: the node has stopped
+            self._loop.call_soon_threadsafe(self._replace_snapshot)
+
+    def _replace_snapshot(self) -> None:
+        def ended(_outcome: object) -> None:
+            self._is_replacing_snapshot = False
+
+        if self.replica.applied and not self._is_replacing_snapshot:
+            self._is_replacing_snapshot = True
+            self.replica.replace_snapshot(ended)
+
     def _soft_state_changed(self, state: SoftState) -> None:
         self._contact.note(state)
         self._listener.soft_state_changed(state)
@@ -303,6 +323,7 @@ class NativeBackend:
             log=None if self._measured is None else self._log_figures(server.peers),
             traffic={} if self._measured is None else self._measured.traffic(server.configuration),
             snapshot_fault=self.replica.snapshot_fault,
+            log_fault=self._loss_watch.fault,
         )
         done(status)
 
