@@ -37,15 +37,16 @@ var errBridgeClosed = errors.New("the bridge is closed")
 // Rules of this file: entries leave under the lock, and through is the last index that left, so the stream of frames
 // has every index from the restored snapshot on, exactly once.  Nothing of the state is kept here.
 type bridge struct {
-	node   string
-	socket string
-	conn   net.Conn
-	reader *bufio.Reader
+	node    string
+	sockets string // the directory
+	conn    net.Conn
+	reader  *bufio.Reader
 
 	raft      *raft.Raft
 	logs      raft.LogStore
 	snapshots *snapshotStore
 	debt      *debt
+	losses    *lossWatch
 
 	lock      sync.Mutex // of writer, batch, through and restoring
 	writer    *bufio.Writer
@@ -87,17 +88,13 @@ type pending struct {
 
 // dialBridge connects to the process that started this one.
 func dialBridge(directory, node string) (*bridge, error) {
-	socket, err := shortPath(directory, "bridge")
-	if err != nil {
-		return nil, fmt.Errorf("--bridge: %w", err)
-	}
-	conn, err := net.Dial("unix", socket)
+	conn, err := dialSocket(directory, "bridge")
 	if err != nil {
 		return nil, fmt.Errorf("--bridge: %w", err)
 	}
 	b := &bridge{
 		node:      node,
-		socket:    socket,
+		sockets:   directory,
 		conn:      conn,
 		reader:    bufio.NewReaderSize(conn, 256<<10),
 		writer:    bufio.NewWriterSize(conn, 256<<10),
@@ -114,18 +111,16 @@ func dialBridge(directory, node string) (*bridge, error) {
 	return b, nil
 }
 
-// shortPath names a file of a directory whatever the directory's length: a socket's own path has at most 107 bytes.
-func shortPath(directory, name string) (string, error) {
+// dialSocket connects to a socket whatever its directory's length: a socket's own path has at most 107 bytes.  It opens
+// the directory each time, because the other half creates a new one after a loss.
+func dialSocket(directory, name string) (net.Conn, error) {
 	opened, err := os.Open(directory)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	// The descriptor stays open for as long as the process lives: the path goes through it.
-	keptOpen = append(keptOpen, opened)
-	return fmt.Sprintf("/proc/self/fd/%d/%s", opened.Fd(), name), nil
+	defer opened.Close()
+	return net.Dial("unix", fmt.Sprintf("/proc/self/fd/%d/%s", opened.Fd(), name))
 }
-
-var keptOpen []*os.File
 
 // serve says that Raft runs, and does from now on what the other half asks for.
 func (b *bridge) serve(n *node) {
@@ -231,6 +226,9 @@ func (b *bridge) isClosed() bool {
 // orphaned ends this process with the other; after a shutdown that was asked for, in peace.
 func (b *bridge) orphaned(err error) {
 	if b.isClosed() {
+		if b.running.Load() {
+			b.losses.finish()
+		}
 		os.Exit(0)
 	}
 	log.Printf("the state machine's process is gone (%v); nothing is left to do here", err)

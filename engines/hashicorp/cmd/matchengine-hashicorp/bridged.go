@@ -69,6 +69,8 @@ func runBridged(s settings, b *bridge) (err error) {
 	}
 	server := grpc.NewServer(slices.Concat(access.serverOptions, services.serverOptions(), peerChecks(s, cluster, node.gate))...)
 	node.transport.Register(server)
+	b.losses = newLossWatch(stores, cluster, node.raft)
+	go b.losses.keep()
 	b.serve(node)
 	return server.Serve(port)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -31,6 +32,7 @@ type stores struct {
 	stable    *stableStore
 	snapshots *snapshotStore
 	closer    io.Closer
+	files     *walFiles
 }
 
 // segmentBytes is the length of the log's files, each of which takes its room at once.  Every cut of the log's end begins
@@ -48,15 +50,18 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	log, err := openSegments(path)
+	log, files, err := openSegments(path)
 	if err != nil {
 		return nil, fmt.Errorf("log store in %s: %w", path, err)
+	}
+	if err := refuseLostSnapshot(log, log, snapshotsPath(directory)); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", directory, err), log.Close())
 	}
 	cache, err := raft.NewLogCache(entriesCached, watchedLog{log, stop})
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := openSnapshots(directory, os.Stderr, stop)
+	snapshots, err := openSnapshots(directory, log, os.Stderr, stop)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot store in %s: %w", directory, err)
 	}
@@ -64,7 +69,7 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err := stable.loadDebt(); err != nil {
 		return nil, fmt.Errorf("stable store in %s: %w", path, err)
 	}
-	return &stores{cache, stable, snapshots, log}, nil
+	return &stores{cache, stable, snapshots, log, files}, nil
 }
 
 // openNode starts Raft on these stores.

@@ -8,6 +8,7 @@ import (
 
 // nodeFile is what this process needs of node.json, which the other half writes; see storage/data_dir.py.
 type nodeFile struct {
+	NodeID        string `json:"node_id"`
 	ClusterID     string `json:"cluster_id"`
 	IsLoneFounder bool   `json:"lone_founder"`
 }

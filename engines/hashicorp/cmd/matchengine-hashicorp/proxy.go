@@ -75,17 +75,14 @@ type proxy struct {
 }
 
 func newProxy(directory string) (*proxy, error) {
-	socket, err := shortPath(directory, "services")
-	if err != nil {
-		return nil, err
-	}
 	pauses := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}
 	services, err := grpc.NewClient("passthrough:///services", append(forBatches(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			var dialer net.Dialer
-			return dialer.DialContext(ctx, "unix", socket)
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
+			return dialSocket(directory, "services")
 		}),
+		// If the data directory is deleted, this connection is the only way to the services, and so to a backup.
+		grpc.WithIdleTimeout(0),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: time.Second}),
 		// The address answers before the services do: a call that comes in between waits as long as its caller does.
 		grpc.WithDefaultCallOptions(

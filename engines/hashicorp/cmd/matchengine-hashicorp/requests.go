@@ -250,6 +250,7 @@ type standing struct {
 	ConfigurationIndex uint64   `json:"configuration_index"`
 	SyncUs             float64  `json:"sync_us"`
 	ContactMs          *int64   `json:"contact_ms"`
+	LogFault           string   `json:"log_fault"`
 }
 
 func (b *bridge) status() ([]byte, error) {
@@ -274,6 +275,7 @@ func (b *bridge) status() ([]byte, error) {
 		ConfigurationIndex: configuration.Index(),
 		SyncUs:             syncTimes.medianUs(),
 		ContactMs:          b.contact(),
+		LogFault:           b.losses.unrepaired(),
 	}
 	for _, server := range configuration.Configuration().Servers {
 		s.Configuration = append(s.Configuration, member{string(server.ID), string(server.Address), int(server.Suffrage)})

@@ -13,7 +13,7 @@ import (
 
 func beginSnapshot(t *testing.T, directory string, index uint64) *notedSink {
 	t.Helper()
-	store, err := openSnapshots(directory, io.Discard, func(err error) { t.Error(err) })
+	store, err := openSnapshots(directory, raft.NewInmemStore(), io.Discard, func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}

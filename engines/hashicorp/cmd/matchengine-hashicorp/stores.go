@@ -163,16 +163,17 @@ func (d *durations) medianUs() float64 {
 type snapshotStore struct {
 	raft.SnapshotStore
 	path   string
+	stable raft.StableStore
 	newest atomic.Pointer[position]
 	stop   func(error)
 }
 
-func openSnapshots(directory string, logs io.Writer, stop func(error)) (*snapshotStore, error) {
+func openSnapshots(directory string, stable raft.StableStore, logs io.Writer, stop func(error)) (*snapshotStore, error) {
 	files, err := raft.NewFileSnapshotStore(directory, snapshotsKept, logs)
 	if err != nil {
 		return nil, err
 	}
-	store := &snapshotStore{SnapshotStore: files, path: snapshotsPath(directory), stop: stop}
+	store := &snapshotStore{SnapshotStore: files, path: snapshotsPath(directory), stable: stable, stop: stop}
 	found, err := files.List()
 	if err == nil && len(found) > 0 {
 		store.newest.Store(&position{found[0].Term, found[0].Index})
@@ -231,7 +232,12 @@ func (n *notedSink) Write(data []byte) (int, error) {
 
 // Close implements raft.SnapshotSink.
 func (n *notedSink) Close() error {
-	if err := n.SnapshotSink.Close(); err != nil {
+	err := n.SnapshotSink.Close()
+	if err == nil {
+		// Before Raft drops the entries that the snapshot covers; see lost_files.go.
+		err = n.store.stable.SetUint64([]byte(durableSnapshot), n.index)
+	}
+	if err != nil {
 		n.store.stop(fmt.Errorf("snapshot store: snapshot %d cannot be finished: %w", n.index, err))
 		return err
 	}

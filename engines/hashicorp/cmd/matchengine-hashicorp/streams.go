@@ -107,7 +107,7 @@ type stream struct {
 }
 
 func (b *bridge) dial(h hello) (*stream, error) {
-	conn, err := net.Dial("unix", b.socket)
+	conn, err := dialSocket(b.sockets, "bridge")
 	if err != nil {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}

@@ -49,6 +49,13 @@ class SocketDirectory:
             (path / name).unlink(missing_ok=True)
         self._handle = system.open_file(path, os.O_RDONLY)
 
+    def renew(self) -> None:
+        """Create the directory again, if somebody has deleted it."""
+        self.path.mkdir(mode=0o700, exist_ok=True)
+        handle = system.open_file(self.path, os.O_RDONLY)
+        os.close(self._handle)
+        self._handle = handle
+
     def socket_path(self, name: str) -> str:
         """Where to bind ``name``."""
         short = Path(f"/proc/self/fd/{self._handle}")  # of Linux

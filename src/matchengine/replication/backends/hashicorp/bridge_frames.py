@@ -117,6 +117,7 @@ class StatusReport(ServerStanding, frozen=True):
     configuration_index: int
     sync_us: float
     contact_ms: int | None
+    log_fault: str = ""
 
 
 class BridgeOperation(StrEnum):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,7 @@ _ORPHAN_S: Final = 5.0
 _PAUSE_S: Final = 0.05
 #: Contains the term, the vote and the list of log segments.  Without it HashiCorp Raft starts as a new server.
 _META: Final = Path("wal", "wal-meta.db")
+_SEGMENT_NAME: Final = re.compile(r"[0-9]{20}-[0-9a-f]{16}\.wal")
 
 
 def open_directory(path: Path, node_id: str) -> DataDir:
@@ -54,6 +56,15 @@ def _checked(data_dir: DataDir) -> DataDir:
 
 
 def _refuse_lost_files(data_dir: DataDir) -> None:
+    """Refuse the losses after which the Raft process could take the directory for new; it refuses the others itself."""
+    if not data_dir.is_complete:
+        return
     file = raft_path(data_dir) / _META
-    if data_dir.is_complete and not file.is_file():
+    if not file.is_file():
         raise CorruptionError(f"{file}: the file is gone; without it the node could vote twice: {REJOIN}")
+    # Even an empty log has a segment, and the next one is created before the last one is deleted.
+    if not any(_SEGMENT_NAME.fullmatch(each.name) for each in file.parent.iterdir()):
+        raise CorruptionError(
+            f"{file.parent}: there is no segment: acknowledged entries may be lost; "
+            f"restore the files from a copy, or {REJOIN}"
+        )

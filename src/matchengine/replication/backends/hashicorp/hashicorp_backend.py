@@ -54,6 +54,7 @@ from matchengine.replication.backends.hashicorp.bridge_snapshots import (
     SnapshotConnection,
 )
 from matchengine.replication.backends.hashicorp.directory import complete, raft_path
+from matchengine.replication.backends.hashicorp.own_files import OwnFiles
 from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
 from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
 from matchengine.replication.backends.hashicorp.raft_process import (
@@ -66,6 +67,7 @@ from matchengine.replication.backends.hashicorp.raft_process import (
     how_it_ended,
 )
 from matchengine.replication.backends.initial_state import prepare_replay
+from matchengine.replication.backends.loss_watch import LossWatch
 from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.stored_classes import require_fitting_classes
@@ -204,6 +206,9 @@ class HashicorpBackend:
         self._process = RaftProcess(command, self._data_dir.lock, self._loop)
         self._pulse = Pulse(self._loop, self._silent)
         self._process.ended.add_done_callback(lambda _: self._ended())
+        own_files = OwnFiles(self._data_dir, self._directory.path / "bridge", self._socket_lost)
+        self._loss_watch = LossWatch(self._config.id, own_files)
+        self._loss_watch.start()
 
     def _open_sockets(self, path: Path) -> None:
         try:
@@ -212,7 +217,30 @@ class HashicorpBackend:
             self._listener_socket = self._directory.listen("bridge")
         except OSError as error:
             raise StorageError(f"{path}: {error}; the node needs this directory for its sockets") from error
-        self._kept.callback(self._listener_socket.close)
+        self._kept.callback(self._close_listener)
+
+    def _close_listener(self) -> None:
+        """Close the socket that listens by then: a repair may replace the first."""
+        self._listener_socket.close()
+
+    def _socket_lost(self) -> None:
+        """Called on the thread that repairs the files, at each attempt."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed: the node has stopped
+            self._loop.call_soon_threadsafe(self._listen_again)
+
+    def _listen_again(self) -> None:
+        if self._stopped is not None:
+            return
+        try:
+            self._directory.renew()
+            listener = self._directory.listen("bridge")
+        except OSError:
+            return  # the watch reports the missing socket, and asks again
+        lost = self._listener_socket
+        self._accepting.add_done_callback(lambda _: lost.close())
+        self._accepting.cancel()
+        self._listener_socket = listener
+        self._accepting = self._loop.create_task(self._accept())
 
     def _make_applier(self) -> Applier:
         return Applier(
@@ -284,6 +312,8 @@ class HashicorpBackend:
 
     async def close(self) -> None:
         """End the Raft process, then unlock the directory."""
+        # First, because the last repair of the Raft process needs node.json.
+        await self._loss_watch.close()
         if self._control is not None:
             self._control.close()
         else:
@@ -626,7 +656,8 @@ class HashicorpBackend:
 
     def _status_of(self, report: StatusReport) -> EngineStatus:
         status = status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
-        return msgspec.structs.replace(status, snapshot_fault=self._applier.snapshot_fault)
+        log_fault = self._loss_watch.fault or report.log_fault
+        return msgspec.structs.replace(status, snapshot_fault=self._applier.snapshot_fault, log_fault=log_fault)
 
     def _status_after_stop(self) -> EngineStatus:
         last = self._last_status or self._status_of(
