@@ -28,6 +28,7 @@ from matchengine.replication.storage.files import (
     Fuse,
     open_directory,
     read_file,
+    remake_directory,
     replace_file,
 )
 from matchengine.replication.storage.scratch_files import file_system_for
@@ -181,6 +182,7 @@ class JournalKeeper(Keeper):
         """Change the journal's files, on any thread but the node's, and apply the retention; raises StorageError."""
 
         def write() -> None:
+            self._replace_lost_records()
             self._save()  # with the cluster's identity, which may have come meanwhile
             change()
             self.journal.tidy(self._time)
@@ -193,6 +195,19 @@ class JournalKeeper(Keeper):
                 raise DataDirError(f"{self.directory}: the node has released the directory")
             with self._fuse.guard(f"writing {self.directory}"):
                 change()
+
+    def _replace_lost_records(self) -> None:
+        """Go on after the directory was deleted: a failed write would stop a node whose memory has the last state.
+
+        The next start needs the owner, and needs the mode to report the missing entries as lost.
+        """
+        assert self.directory is not None
+        if not self._fs.exists(self.directory / _OWNER):
+            remake_directory(self._fs, self.directory)
+            self.owner.save(self._fs, self.directory)
+        mode_file = self.directory.with_name(MODE_FILE)
+        if self._mode and not self._fs.exists(mode_file):
+            replace_file(self._fs, mode_file, self._mode)
 
     def _write_tables(self) -> None:
         self._is_write_asked = False

@@ -4,11 +4,13 @@ import os
 import shutil
 
 import pytest
-from backend_nodes import ALONE, leads
+from backend_nodes import ALONE, leads, of_exchange
 
 from async_waiting import until
-from matchengine.errors import MatchEngineError
+from matchengine import ExchangeClient, ExchangeReader
+from matchengine.errors import MatchEngineError, NothingNewError
 from matchengine.replication.backends import loss_watch
+from matchengine.venue.journal.retention import Retention
 
 on_both = pytest.mark.parametrize("engine", ["matchengine", pytest.param("hashicorp", marks=pytest.mark.ci)])
 
@@ -96,6 +98,22 @@ async def test_a_running_node_writes_its_whole_directory_again(nodes, tmp_path):
     await fault_of(node, is_expected=False)
     await node.propose(COMMANDS[3])
     assert await commands_after_restart(nodes, node) == COMMANDS
+
+
+@on_both
+async def test_the_journal_of_an_exchange_does_not_stop_a_node_whose_directory_is_deleted(nodes, tmp_path):
+    node = await nodes.led(timing=ALONE, **of_exchange(retention=Retention()))
+    async with ExchangeClient(node.config.address) as client:
+        await client.add_asset("USD", 2)
+        node.config.data_dir.rename(tmp_path / "deleted")
+        await client.deposit(1, "USD", "7")
+    await until(lambda: has_whole(node, "segments"))
+    await fault_of(node, is_expected=False)
+    await until(lambda: has_whole(node, "snapshots") or node.snapshot(), despite=NothingNewError)
+    await node.stop()
+    await nodes.start(address=node.config.address, timing=ALONE, **of_exchange(retention=Retention()))
+    async with ExchangeReader(node.config.address) as reader:
+        assert (await reader.balances()).balances[0].free == "7.00"
 
 
 @on_both
