@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
+from planted_debts import DEBTS
 from planted_entry import ORDER_ENTRY
 from planted_fees import FEES
 from planted_futures import FUTURES
@@ -25,7 +26,8 @@ from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
 PLANTED = (
-    *KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *FEES, *READS, *REQUESTS, *LINKS,
+    *KNOWN, *RAFT, *DEBTS, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *FEES, *READS,
+    *REQUESTS, *LINKS,
 )  # fmt: skip
 #: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
 BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)

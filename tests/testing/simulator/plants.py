@@ -38,7 +38,7 @@ from matchengine.replication.raft.progress import Progress
 from matchengine.replication.raft.quorum import committable, majority
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.ready import ReadReady, ReceiveSnapshot
-from matchengine.replication.raft.types import Entry, EntryType, HardState, SnapshotMeta
+from matchengine.replication.raft.types import SPENT_VOTE, Entry, EntryType, HardState, SnapshotMeta
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import ANSWER, SessionCommand, SessionMachine
 from matchengine.replication.storage import frames
@@ -52,6 +52,12 @@ from matchengine.testing.simulator.witness import Witness
 from matchengine.util.answers import whole
 
 # --- term and vote ------------------------------------------------------------------------
+
+
+def save_only_debts(original: Callable[..., None], self: Any, state: HardState, *, new_term: bool) -> None:
+    """Without the write of its debt, a new node would never take part."""
+    if state.voted_for == SPENT_VOTE:
+        original(self, state, new_term=new_term)
 
 
 def vote_before_term(self: StableFile, state: HardState) -> None:

@@ -104,16 +104,15 @@ def counts_of(workload, seed, **plan):
 @both
 def test_every_rule_holds_through_failovers(monkeypatch, workload):
     with_habits(like(plain, failing_over_with_ids))(monkeypatch)
-    runs = [counts_of(workload, seed, steps=5000, nodes=3, faults=FAILOVERS) for seed in range(3)]
-    counts = sum(runs, Counter())
-    assert counts["leaders"] > len(runs)
-    for what in (
-        "results of calls with ids",
-        "ids used for another command",
-        "batches sent by the timer",
-        *workload.coverage,
-    ):
-        assert counts[what], what
+    wanted = ("results of calls with ids", "ids used for another command", "batches sent by the timer")
+    wanted += workload.coverage
+    counts = Counter()
+    for seed in range(12):
+        counts += counts_of(workload, seed, steps=5000, nodes=3, faults=FAILOVERS)
+        if seed >= 2 and all(counts[what] for what in wanted):
+            break
+    assert counts["leaders"] > seed + 1
+    assert not [what for what in wanted if not counts[what]]
 
 
 @pytest.mark.ci

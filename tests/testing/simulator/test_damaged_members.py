@@ -21,10 +21,10 @@ KINDS = (Fault.MEMBERSHIP, Fault.REJOIN, Fault.ROT, Fault.TORN_SECTOR, Fault.WIP
 
 @pytest.fixture
 def world() -> World:
-    """Three voters with a leader; the third is damaged, and nobody has noticed."""
+    """Three voters that have a leader and its entries; the third is damaged, and nobody has noticed."""
     world = World(1, 3, ExchangeWorkload())
     world.start()
-    while world.leader() is None:
+    while world.leader() is None or not all(map(world.checkers.seen.is_witness, ("n1", "n2", "n3"))):
         world.timeline.step()
     world.hosts["n3"].is_damaged = True
     return world

@@ -169,13 +169,13 @@ def test_a_client_that_knows_only_removed_servers_is_not_waited_for(monkeypatch,
         assert failure is None
 
 
-def test_a_founder_does_not_return_with_an_empty_disk_under_its_old_id(monkeypatch):
-    """It would receive the log in which it is alone, and elect itself; docs/reference/limits.md says so."""
+def test_a_sole_founder_returns_with_an_empty_disk_only_without_bootstrap(monkeypatch):
+    """With bootstrap it would found a second cluster, and the watch that stops it then is not simulated."""
     with_habits(like(plain, calm, grows=True, learners=0))(monkeypatch)
     world = World(1, 3, ExchangeWorkload())
     world.start()
     while world.leader() is None or len(world.leader().process.core.membership.committed.voters()) < 3:
         world.timeline.step()
     replace = partial(world.operator._replace, world.leader(), chance=world.stream("test"))
-    assert not replace(world.hosts["n1"])
-    assert "n2 is removed, wiped and added again" in replace(world.hosts["n2"])
+    assert not replace(world.hosts["n1"], founds_again=True)
+    assert "n1 is removed, wiped and added again" in replace(world.hosts["n1"])

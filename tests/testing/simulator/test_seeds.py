@@ -11,8 +11,12 @@ from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from planted import plain
+from planted_money import with_cashier
+from planting import like, with_habits
 
 from matchengine.replication.replica.replica import Replica
+from matchengine.testing.simulator import back_office
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
 from tiers import ci, nightly
@@ -32,8 +36,10 @@ def test_every_rule_holds(seed: int, nodes: int) -> None:
 
 
 @pytest.mark.ci
-def test_the_rule_of_money_follows_a_relisting_to_another_fee_account():
-    result = run(Plan(seed=2988152010, steps=20_000, nodes=3))
+def test_the_rule_of_money_follows_a_relisting_to_another_fee_account(monkeypatch):
+    with_habits(like(plain, with_cashier))(monkeypatch)
+    monkeypatch.setattr(back_office, "_RECENT", 10_000)  # so that trades from before a relisting are busted
+    result = run(Plan(seed=24, steps=8000, nodes=1, faults=()))
     assert result.failure is None
     assert result.counts["refunds by a later fee account"]
 

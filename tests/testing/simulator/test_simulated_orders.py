@@ -74,7 +74,7 @@ def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
     counts: Counter[str] = Counter()
     # In a wide area, too little happens within these steps.
     faults = tuple(kind for kind in ALL if kind is not Fault.WIDE_AREA)
-    for seed in range(1, 4):
+    for seed in range(1, 6):
         counts.update(run(Plan(seed, steps=8000, nodes=3, faults=faults)).counts)
     assert counts["spans followed"] > 20 * (1 + counts["gaps in feeds"])
     assert counts["instruments followed to their end"] >= 3
@@ -102,7 +102,7 @@ def test_contracts_trade_in_every_way_through_faults_and_an_upgrade(monkeypatch:
     kinds = ("fills", "reduce-only fills", "reduce-only cuts", "triggers", "commands without margin", "funding")
     kinds += ("cross liquidations", "isolated liquidations", "margin_call", "margin_type")
     wanted = {f"futures: {kind}" for kind in kinds}
-    for seed in range(10):
+    for seed in range(30):
         result = run(Plan(seed, steps=8000, nodes=3, faults=LAGGING))
         assert result.failure is None
         if not (wanted := {each for each in wanted if not result.counts.get(each)}):

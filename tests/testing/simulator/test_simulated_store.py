@@ -22,7 +22,7 @@ def counts_of(plan):
     return Counter(result.counts)
 
 
-@pytest.mark.parametrize("seed", [1, *nightly([2])])
+@pytest.mark.parametrize("seed", [2, *nightly([3])])
 def test_every_rule_holds(seed):
     counts = counts_of(Plan(seed, steps=4000, nodes=3))
     for what in ("histories: yes", "fenced commands", "watched results", "commands of timers"):

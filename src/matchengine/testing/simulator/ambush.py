@@ -60,6 +60,7 @@ class Ambushes:
                 *(self.transfer, self.transfer, self.cut_off, self.cut_off),
                 *(self.kill, self.power, self.pause, self.slow_disk),
             ),
+            Moment.CATCHING_UP: (self.power, self.kill, self.cut_off, self.transfer, self.change),
         }
 
     def lie_in_wait(self, chance: Chance) -> str:

@@ -14,7 +14,7 @@ from matchengine.replication.ingress import timers
 from matchengine.replication.ingress.watches import Update
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import SoftState, Write
-from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, Term
+from matchengine.replication.raft.types import NO_DEBT, Entry, Index, Restored, Role, ServerId, Term
 from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
@@ -132,7 +132,7 @@ class Checkers:
 
     def wiped(self, host: SimulatedHost) -> None:
         """The server has an empty disk, on purpose."""
-        self.seen.claims.pop(host.id, None)
+        self.seen.wipe(host.id)
 
     def stopped(self, process: SimulatedProcess, error: Exception) -> None:
         """The node has stopped itself; what a checker has found in the state machine is behind its stop."""
@@ -179,6 +179,8 @@ class Checkers:
                 self._notify("voted", process, write.hard_state)
         if any(write.hard_state is not None for write in writes):
             self._notify("saved", process)
+        if claims.hard_state.debt != NO_DEBT and claims.last_index:
+            self.context.traps.comes(Moment.CATCHING_UP, process.id)
 
     # --- the core --------------------------------------------------------------------------
 
@@ -198,6 +200,8 @@ class Checkers:
         ):
             return
         self._note_commit(process, view.commit)
+        if core.role is Role.LEADER:
+            self.seen.won_term = max(self.seen.won_term, core.term)
         for hook in self._changed:
             hook(process, view)
         self._note_moments(process, view)

@@ -39,7 +39,10 @@ class Cluster(Context):
         """
         suffrages = [Suffrage.VOTER] * self.wanted_voters + [Suffrage.NONVOTER] * self.learners
         servers = tuple(Server(f"n{i}", f"n{i}:1", suffrage) for i, suffrage in enumerate(suffrages, 1))
-        first = bootstrap(Configuration(servers[:1] if self.grows else servers))
+        founding = Configuration(servers[:1] if self.grows else servers)
+        #: The voters of the first configuration.
+        self.founders = founding.voters()
+        first = bootstrap(founding)
         for server in servers:
             is_member = not self.grows or server is servers[0]
             self._add_host(server.id, first if is_member else None)

@@ -276,6 +276,7 @@ class Moment(StrEnum):
     RESTORING = "a snapshot is restored"
     STARTED = "a node has started"
     COMMANDS_WAIT = "commands wait to share an entry"
+    CATCHING_UP = "a node in debt has written a part of the log"
 
 
 Trap: TypeAlias = Callable[[ServerId], None]

@@ -51,6 +51,7 @@ class Fault(StrEnum):
     SUCCESSION = "succession"
     REFOUND = "refound"
     WIDE_AREA = "wide-area"
+    AMNESIA = "amnesia"
 
 
 #: A founder that comes back with an empty disk, and founds a cluster once more, is more than a cluster survives.

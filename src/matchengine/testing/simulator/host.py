@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from matchengine.errors import DataDirError, StorageError
 from matchengine.replication.raft.configuration import decode_configuration
-from matchengine.replication.raft.types import Configuration, Entry, EntryType, Restored, ServerId
+from matchengine.replication.raft.types import Configuration, Entry, EntryType, Restored
 from matchengine.replication.storage.storage import open_storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.testing.simulator.context import Context, Moment
@@ -80,6 +80,8 @@ class SimulatedHost:
         #: Why the directory was refused for good: an operator has to replace the node.
         self.damaged = ""
         self.down_until = 0
+        #: Whether nobody may start it for now, not even after the last fault.
+        self.is_kept_down = False
         #: How the next starts end, one after the other: each at such a call to the disk.
         self.upsets: deque[tuple[End, int]] = deque()
         self._was_older = False
@@ -101,8 +103,8 @@ class SimulatedHost:
     # --- beginning -------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the process, unless it runs or the directory is past help."""
-        if self.process is not None or self.damaged:
+        """Start the process, unless it runs, is kept down, or the directory is past help."""
+        if self.process is not None or self.is_kept_down or self.damaged:
             return
         self.disk.repair_for_start()
         self._meet_old_files()
@@ -188,7 +190,7 @@ class SimulatedHost:
         return description
 
     def wipe(self, *, founds_again: bool = False) -> None:
-        """The process ends, and an operator gives the server an empty disk: it is not a member any more.
+        """The process ends, and the server has an empty disk.
 
         ``founds_again``: its command line still tells it to found a cluster.
         """
@@ -233,14 +235,6 @@ class SimulatedHost:
             held = _configurations(core.log.slice(core.log.commit + 1, core.log.last_index))
             self._configurations = [core.membership.committed, core.membership.latest, *held]
         return self._configurations
-
-    def sole_voters(self) -> set[ServerId]:
-        """The servers that were alone in some configuration of the running process's log."""
-        if self.process is None or not hasattr(self.process, "replica"):
-            return set()
-        log = self.process.replica.core.log
-        held = _configurations(log.slice(log.first_index, log.last_index))
-        return {configuration.voters()[0] for configuration in held if len(configuration.voters()) == 1}
 
     def lose_power(self) -> None:
         """Cut the power now, whether a process runs or not."""

@@ -3,10 +3,22 @@
 from __future__ import annotations
 
 from copy import copy
+from dataclasses import dataclass, field
 from typing import Final
 
 from matchengine.replication.raft.ready import Write
-from matchengine.replication.raft.types import Entry, HardState, Index, Restored, Role, ServerId, Term
+from matchengine.replication.raft.types import (
+    NO_DEBT,
+    SPENT_VOTE,
+    Entry,
+    HardState,
+    Index,
+    Position,
+    Restored,
+    Role,
+    ServerId,
+    Term,
+)
 
 #: Rules that belong to no checker: the run itself, or a part of it, sees them broken.
 PROGRESS: Final = "progress"
@@ -77,6 +89,15 @@ class Claims:
             return True
         return index <= self.last_index and self.terms[index - self.floor - 1] == term
 
+    def holds_or_owes(self, committed: Position) -> bool:
+        """Whether the disk makes its server refuse every candidate that lacks this entry."""
+        return self.hard_state.debt >= committed or self.holds(committed.index, committed.term)
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether the server has never taken part, so that it must ask the others first."""
+        return self.hard_state.term <= 1 and not self.hard_state.voted_for
+
     def written(self, write: Write) -> None:
         """Note that ``write`` is durable."""
         self.pending.remove(write)
@@ -108,6 +129,20 @@ class Claims:
         self.pending.clear()
 
 
+@dataclass
+class Past:
+    """What others may rely on, although the server has lost its disk since."""
+
+    #: The newest entry that may have been committed with its help.
+    committed: Position = NO_DEBT
+    #: The newest term that may have been won with its vote.
+    won_term: Term = 0
+    #: What each of its lost disks held.
+    disks: list[Claims] = field(default_factory=list)
+    #: The terms and candidates of the votes on those disks.
+    votes: set[tuple[Term, ServerId]] = field(default_factory=set)
+
+
 class Seen:
     """The observations that all checkers share: committed entries, and what every disk has to hold."""
 
@@ -119,6 +154,10 @@ class Seen:
         self.claims: dict[ServerId, Claims] = {}
         #: Durable votes: who got the vote of (term, voter), ever.
         self.votes: dict[tuple[Term, ServerId], set[ServerId]] = {}
+        #: The newest term that has had a leader.
+        self.won_term: Term = 0
+        #: Of the servers that have lost a disk.
+        self.pasts: dict[ServerId, Past] = {}
 
     @property
     def last_committed(self) -> Index:
@@ -131,5 +170,31 @@ class Seen:
 
     def vote(self, voter: ServerId, state: HardState) -> None:
         """Note a durable vote."""
-        if state.voted_for:
+        if state.voted_for not in ("", SPENT_VOTE):
             self.votes.setdefault((state.term, voter), set()).add(state.voted_for)
+
+    def wipe(self, server: ServerId) -> None:
+        """Note that the server has an empty disk."""
+        past = self.pasts.setdefault(server, Past())
+        past.won_term = self.won_term
+        if self.committed:
+            past.committed = Position(self.committed[-1].term, self.last_committed)
+        if server in self.claims:
+            past.disks.append(self.claims.pop(server))
+        past.votes = {(term, each) for (term, voter), given in self.votes.items() if voter == server for each in given}
+
+    def is_in_debt(self, server: ServerId) -> bool:
+        """Whether the server's disk has a debt, known or not.  New servers begin with one too."""
+        claims = self.claims.get(server)
+        return claims is None or claims.is_blank or claims.hard_state.debt != NO_DEBT
+
+    def is_witness(self, server: ServerId) -> bool:
+        """Whether a server in debt would rely on this one, which takes a log beyond the founding entry."""
+        return not self.is_in_debt(server) and self.claims[server].last_index > 1
+
+    def has_forgotten(self, server: ServerId) -> bool:
+        """Whether the server has lost a disk, and has not caught up since."""
+        past = self.pasts.get(server)
+        if past is None:
+            return False
+        return self.is_in_debt(server) or not self.claims[server].holds(past.committed.index, past.committed.term)

@@ -86,7 +86,8 @@ class Links:
         breaks = self.weather.snapshot_breaks
         return bool(breaks) and self._breaks.happens(breaks)
 
-    def _is_lost(self, source: str, target: str) -> bool:
+    def is_lost(self, source: str, target: str) -> bool:
+        """Whether the next message between two nodes is lost."""
         weather = self.weather
         if weather.cut and (source, target) in weather.cut:
             return True

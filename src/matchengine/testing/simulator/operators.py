@@ -7,7 +7,7 @@ damaged node is removed and a new one with an empty disk and a new id takes its 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.errors import UnknownOutcomeError
 from matchengine.exchange.levels import FUTURES
@@ -16,13 +16,14 @@ from matchengine.replication.contracts.levels import OWNED_KEYS, REQUEST_TABLES,
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.quorum import majority
-from matchengine.replication.raft.types import Configuration, ServerId
+from matchengine.replication.raft.types import NO_DEBT, Configuration, ServerId
 from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.testing.simulator.unsafe_wipes import could_found_again
 
 _ROUND_US: Final = 500 * MS
 #: After what time an operator raises the feature levels, again and again.
@@ -44,6 +45,14 @@ _TIMEOUT_US: Final = 2 * SECOND
 _MAX_PENDING: Final = 4
 #: For so long a change whose outcome is unknown may still come into force.
 _UNKNOWN_US: Final = 30 * SECOND
+
+
+class _Losses(NamedTuple):
+    """The servers that are past help, those that have lost a disk and not caught up, and those that are witnesses."""
+
+    damaged: set[ServerId]
+    forgetful: set[ServerId]
+    witnesses: set[ServerId]
 
 
 class Operator:
@@ -118,7 +127,8 @@ class Operator:
         elif len(configuration.voters()) < self._cluster.wanted_voters:
             host = self._spare(configuration) or self._cluster.new_host(self._vacant_address(configuration))
             host.start()
-            self._change(leader, ChangeKind.ADD_VOTER, host.id)
+            if _all_survive(_with({configuration}, _asked(ChangeKind.ADD_VOTER, host)), self._losses()):
+                self._change(leader, ChangeKind.ADD_VOTER, host.id)
 
     def _waits(self) -> bool:
         """Whether a recent request of the operator has no known outcome yet."""
@@ -192,8 +202,10 @@ class Operator:
     def _replace(
         self, leader: SimulatedHost, target: SimulatedHost, chance: Chance, *, founds_again: bool = False
     ) -> str:
-        if not self._may_change(ChangeKind.REMOVE_SERVER, target) or self._was_alone(target):
+        if not self._may_change(ChangeKind.REMOVE_SERVER, target):
             return ""
+        if founds_again and self._cluster.grows:
+            return ""  # only the real node has the watch that stops a sole founder's second cluster
         kind = ChangeKind.ADD_VOTER if chance.happens(0.5) else ChangeKind.ADD_NONVOTER
         if chance.happens(0.5):
             self._slow_down(target, leader)
@@ -204,17 +216,6 @@ class Operator:
 
         self._change(leader, ChangeKind.REMOVE_SERVER, target.id, wipe_and_add)
         return f"{target.id} is removed, wiped and added again at {leader.id}"
-
-    def _was_alone(self, target: SimulatedHost) -> bool:
-        """Whether a log may name it as the only voter.
-
-        With an empty disk it would receive that log, and could elect itself; ``docs/reference/limits.md`` warns
-        operators.
-        """
-        hosts = self._cluster.hosts.values()
-        if self._cluster.grows and target is next(iter(hosts)):
-            return True
-        return any(target.id in host.sole_voters() for host in hosts)
 
     def _slow_down(self, target: SimulatedHost, leader: SimulatedHost) -> None:
         """Delay the answers of the server that is replaced, so that the last ones arrive after that."""
@@ -233,6 +234,8 @@ class Operator:
             return
         if self._cluster.network.host_at(target.address) is not target or not self._may_change(kind, target):
             return  # it was damaged, and another server has its place, or there are too few others by now
+        if not founds_again and could_found_again(self._cluster, target):
+            return
         target.wipe(founds_again=founds_again)
         target.start()
         self._change(leader, kind, target.id)
@@ -311,7 +314,16 @@ class Operator:
 
     def may_lose(self, host: SimulatedHost) -> bool:
         """Whether every configuration that is or may come into force keeps a majority without this disk."""
-        return _all_survive(self._in_play(), self._lost() | {host.id})
+        losses = self._losses()
+        losses.damaged.add(host.id)
+        return _all_survive(self._in_play(), losses)
+
+    def may_wipe(self, host: SimulatedHost) -> bool:
+        """Whether every such configuration bears it that this member starts again with an empty disk."""
+        losses = self._losses()
+        losses.forgetful.add(host.id)
+        losses.witnesses.discard(host.id)
+        return _all_survive(self._in_play(), losses)
 
     def _may_change(self, kind: ChangeKind, host: SimulatedHost) -> bool:
         """Whether every configuration that may come into force, this change included, keeps a majority of good disks.
@@ -321,18 +333,29 @@ class Operator:
         self._forget()
         if len(self._pending) >= _MAX_PENDING:
             return False
-        return _all_survive(_with(self._in_play(), _asked(kind, host)), self._lost())
+        return _all_survive(_with(self._in_play(), _asked(kind, host)), self._losses())
 
-    def _lost(self) -> set[ServerId]:
-        return {host.id for host in self._cluster.hosts.values() if host.is_damaged}
+    def _losses(self) -> _Losses:
+        hosts, seen = self._cluster.hosts, self._cluster.checkers.seen
+        return _Losses(
+            damaged={host.id for host in hosts.values() if host.is_damaged},
+            forgetful=set(filter(seen.has_forgotten, hosts)),
+            witnesses=set(filter(seen.is_witness, hosts)),
+        )
 
     def _in_play(self, but: SimulatedHost | None = None) -> set[Configuration]:
         """Every configuration that some server but ``but`` holds, and what the changes in progress make of them."""
         self._forget()
-        found = {c for host in self._cluster.hosts.values() if host is not but for c in host.configurations()}
+        hosts = [host for host in self._cluster.hosts.values() if host is not but and not self._is_catching_up(host)]
+        found = {c for host in hosts for c in host.configurations()}
         for change, _ in self._pending.values():
             found = _with(found, change)
         return found
+
+    def _is_catching_up(self, host: SimulatedHost) -> bool:
+        """Whether its log may list members of long ago, by which it must not act."""
+        claims = self._cluster.checkers.seen.claims.get(host.id)
+        return claims is not None and claims.hard_state.debt != NO_DEBT
 
     def _configuration(self, leader: SimulatedHost) -> Configuration:
         assert leader.process is not None
@@ -343,14 +366,18 @@ def _asked(kind: ChangeKind, host: SimulatedHost) -> ChangeMembership:
     return ChangeMembership(kind, host.id, host.address)
 
 
-def _all_survive(configurations: Iterable[Configuration], lost: set[ServerId]) -> bool:
-    """Whether each of them keeps a majority when these are lost."""
-    return all(_survives(configuration, lost) for configuration in configurations)
+def _all_survive(configurations: Iterable[Configuration], losses: _Losses) -> bool:
+    """Whether each of them keeps its committed entries, and can elect a leader again."""
+    return all(_survives(set(each.voters()), losses) for each in configurations if each.voters())
 
 
-def _survives(configuration: Configuration, lost: set[ServerId]) -> bool:
-    voters = configuration.voters()
-    return not voters or len([v for v in voters if v not in lost]) >= majority(len(voters))
+def _survives(voters: set[ServerId], losses: _Losses) -> bool:
+    working = voters - losses.damaged
+    has_majority = len(working) >= majority(len(voters))
+    keeps_entries = len(voters & (losses.damaged | losses.forgetful)) < majority(len(voters))
+    # A voter in debt waits for all the others, or for a majority of them that are witnesses.
+    can_recall = working == voters or len(working & losses.witnesses) >= majority(len(voters) - 1)
+    return has_majority and keeps_entries and can_recall
 
 
 def _with(configurations: set[Configuration], change: ChangeMembership) -> set[Configuration]:

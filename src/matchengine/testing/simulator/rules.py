@@ -16,6 +16,7 @@ from matchengine.replication.raft.types import (
     EntryType,
     HardState,
     Index,
+    Position,
     Restored,
     Role,
     ServerId,
@@ -48,6 +49,7 @@ from matchengine.testing.simulator.node_rules import (
     PromptLeaders,
 )
 from matchengine.testing.simulator.oracle import Oracle, digest
+from matchengine.testing.simulator.promise_rules import KeptPromises
 from matchengine.testing.simulator.request_rules import GatewayRequests
 from matchengine.testing.simulator.session_rules import (
     HeldAnswers,
@@ -99,6 +101,9 @@ class ElectionSafety(Checker):
     def voted(self, process: SimulatedProcess, state: HardState) -> None:
         """See :class:`Checker`."""
         given = self.seen.votes.get((state.term, process.id), set())
+        past = self.seen.pasts.get(process.id)
+        if past is not None:  # "kept promises" answers for the votes of its lost disks
+            given = {candidate for candidate in given if (state.term, candidate) not in past.votes}
         if len(given) > 1:
             self.broken(f"{process.id} gives its vote of term {state.term} to {' and '.join(sorted(given))}")
 
@@ -325,7 +330,26 @@ class RealMajorities(Checker):
             holders = [v for v in voters if v in self.seen.claims and self.seen.claims[v].holds(index, term)]
             if _is_majority(holders, voters):
                 return
+            debtors = [v for v in voters if v not in holders and self._still_answers_for(v, Position(term, index))]
+            if _is_majority(holders + debtors, voters):
+                self._bind(debtors, Position(term, index))
+                return
         self.broken(f"{process.id} commits {index}, which is durable at {holders} of {voters} only")
+
+    def _still_answers_for(self, voter: ServerId, entry: Position) -> bool:
+        """Whether ``voter`` had the entry on a disk that is lost, and now owes it or takes no part."""
+        past = self.seen.pasts.get(voter)
+        if past is None or not any(disk.holds(entry.index, entry.term) for disk in past.disks):
+            return False
+        claims = self.seen.claims.get(voter)
+        return claims is None or claims.is_blank or claims.holds_or_owes(entry)
+
+    def _bind(self, debtors: list[ServerId], entry: Position) -> None:
+        """From now on, "kept promises" holds them to this entry."""
+        self.context.count("commits that count a lost disk")
+        for debtor in debtors:
+            past = self.seen.pasts[debtor]
+            past.committed = max(past.committed, entry)
 
     def _appended(self, process: SimulatedProcess, view: View) -> None:
         """A leader's new configuration differs by one voter from the one before, which is committed."""
@@ -467,6 +491,7 @@ RULES: Final[tuple[type[Checker], ...]] = (
     ExactlyOnce,
     LinearizableReads,
     RealMajorities,
+    KeptPromises,
     Durability,
     ClearStop,
     HangingLeader,

@@ -10,6 +10,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from matchengine.testing.simulator.ambush import Ambushes
+from matchengine.testing.simulator.amnesia import Amnesia
 from matchengine.testing.simulator.faults import Fault, Faults
 from matchengine.testing.simulator.timeline import MS, WORLD
 from matchengine.testing.simulator.world import World
@@ -25,6 +26,7 @@ _THEMES: Final = (
     (Fault.AMBUSH, Fault.AMBUSH, Fault.SNAPSHOT, Fault.PARTITION, Fault.BROKEN_STREAM),
     (Fault.AMBUSH, Fault.HELD, Fault.DELAY, Fault.SLOW_LINK, Fault.SLOW_DISK),
     (Fault.AMBUSH, Fault.POWER, Fault.KILL, Fault.SNAPSHOT),
+    (Fault.AMNESIA, Fault.AMNESIA, Fault.AMBUSH, Fault.MEMBERSHIP, Fault.PARTITION, Fault.POWER),
 )
 
 
@@ -52,6 +54,7 @@ class Schedule:
         self._strikes = self._faults.strikes | {
             Fault.AMBUSH: ambushes.lie_in_wait,
             Fault.SUCCESSION: ambushes.succession,
+            Fault.AMNESIA: Amnesia(world, self._faults).strike,
         }
         #: What has happened: number, moment, description.
         self.log: list[tuple[int, int, str]] = []

@@ -28,6 +28,7 @@ from matchengine.replication.raft.messages import (
     TimeoutNow,
 )
 from matchengine.replication.raft.pace import latest_answer_s
+from matchengine.replication.raft.recall import PeerReport
 from matchengine.replication.raft.settings import Timing
 from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
@@ -36,6 +37,7 @@ from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.distant_connection import DistantConnection
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.links import Links
+from matchengine.testing.simulator.report_call import ReportCall
 from matchengine.testing.simulator.services import Reply, SimulatedServices
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
@@ -262,7 +264,7 @@ class SimulatedNetwork(Links):
         if call.is_withdrawn or call.sender.ended:
             return
         context, source, target = self.context, call.sender.id, call.to.id
-        if self._is_lost(source, target):
+        if self.is_lost(source, target):
             self._lose(call)
             if call.kind is InstallSnapshot:
                 context.timeline.after(_BROKEN_US, call.sender.enter, call.unanswered)
@@ -321,7 +323,16 @@ class SimulatedNetwork(Links):
         except wire.WireError as error:
             self.fail(call, receiver, str(error))
             return
-        receiver.replica.receive(inbound, request)
+        receiver.recalling.called_by(inbound.sender, inbound.sender_address)
+        # A real node asks the leader for its outline, so a snapshot arrives one round trip later there.
+        if isinstance(request, InstallSnapshot) and receiver.hint.is_contradicted_by(call.sender.hint):
+            receiver.contradicted(f"the snapshot of {call.sender.id} is of another history")
+        else:
+            receiver.replica.receive(inbound, request)
+
+    def ask_report(self, sender: SimulatedProcess, to: Server, done: Callable[[PeerReport | None], None]) -> None:
+        """Ask a peer for its term, its last entry and its members."""
+        ReportCall(self, sender, to, done).begin()
 
     def answer(self, call: SimulatedCall, receiver: SimulatedProcess, data: bytes, response: Response) -> None:
         """Bring a response back."""
@@ -338,7 +349,7 @@ class SimulatedNetwork(Links):
 
     def _return(self, call: SimulatedCall, source: str, action: Callable[..., None], *args: object) -> None:
         target = call.sender.id
-        if self._is_lost(source, target):
+        if self.is_lost(source, target):
             self._lose(call)
             if type(call.request) is InstallSnapshot and not call.settled:  # sent again below us
                 self.context.timeline.after(_PROBE_US, self._return, call, source, action, *args)

@@ -8,25 +8,32 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Protocol
 
-from matchengine.errors import StorageError
+import msgspec
+
+from matchengine.errors import StoppedError, StorageError
 from matchengine.replication.contracts.state_machine import StateMachine
+from matchengine.replication.raft.debt import in_doubt
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import SoftState, Write
+from matchengine.replication.raft.recall import PeerReport
 from matchengine.replication.raft.settings import RaftConfig
-from matchengine.replication.raft.types import Entry, Index, Restored, Role, Server, ServerId, Term
+from matchengine.replication.raft.types import Entry, HardState, Index, Restored, Role, Server, ServerId, Term
 from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import SessionCommand, SessionMachine
 from matchengine.replication.storage.storage import Storage, open_storage
 from matchengine.replication.transport.wire import make_header
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
+from matchengine.testing.simulator.applied_hint import AppliedHint
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
+from matchengine.testing.simulator.simulated_recalling import SimulatedRecalling
 from matchengine.testing.simulator.timeline import SECOND, SimulatedTimer
 from matchengine.testing.simulator.witness import ExchangeWitness, ExecutionWitness, MachineListener, Witness
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -85,6 +92,10 @@ class ProcessNetwork(Protocol):
 
     def send(self, sender: SimulatedProcess, to: Server, request: Request, outcome: ReplyHandler) -> None:
         """Call a peer."""
+        ...
+
+    def ask_report(self, sender: SimulatedProcess, to: Server, done: Callable[[PeerReport | None], None]) -> None:
+        """Ask a peer for its term, its last entry and its members."""
         ...
 
     def expire(self, sender: SimulatedProcess) -> None:
@@ -219,7 +230,8 @@ class SimulatedProcess:
         context, host = self.context, self.host
         self.storage = self._open()
         restored = self.storage.restore()
-        if first is not None and not restored.entries and restored.snapshot is None:
+        # A founder with a later term has heard of its cluster already.
+        if first is not None and self.storage.state_if_empty() in (HardState(), first.hard_state):
             self.storage.bootstrap(first)
             restored = first
         self.observer.started(self, restored)
@@ -233,9 +245,10 @@ class SimulatedProcess:
         self.sessions = SessionMachine(witness, context.session_limits, wrapped=self.user, context=context.program)
         self.machine: StateMachine = Witness(self.observer, self, self.sessions)
         self.disk = DiskQueue(self, context.timeline, host.disk)
+        self.hint = AppliedHint(self.storage.data_dir, SimulatedWorker(self, context.timeline, host.disk), self.later)
         self.replica = Replica(
             RaftConfig(host.id, host.address, context.timing, **context.limits),
-            restored,
+            in_doubt(msgspec.structs.replace(restored, applied=self.hint.terms.last)),
             self.machine,
             rng=self._chance,
             disk=self.disk,
@@ -247,8 +260,12 @@ class SimulatedProcess:
             wake=self._wake,
             on_soft_state=self._soft_state_changed,
             on_stop=self._on_stop,
+            terms=self.hint.terms,
+            on_contradiction=self.contradicted,
         )
         self.core = self.replica.core
+        self.recalling = SimulatedRecalling(self.replica, partial(self._network.ask_report, self), self.later)
+        context.timeline.after(0, self.enter, self.recalling.begin)
         self.storage.watch(self._storage_failed)
         self._imagine_soon()
         context.timeline.after(host.tick_us, self._tick)
@@ -357,6 +374,10 @@ class SimulatedProcess:
     def _storage_failed(self, error: StorageError) -> None:
         """Notify the replica of the failure after the current event, as the real adapter does."""
         self.context.timeline.after(0, self.enter, self.replica.stop, error)
+
+    def contradicted(self, difference: str) -> None:
+        """Stop the node, because a leader seems to lack what it has applied.  No simulated fault justifies that."""
+        self.context.timeline.after(0, self.enter, self.replica.stop, StoppedError(difference))
 
     # --- contracts -------------------------------------------------------------------------
 

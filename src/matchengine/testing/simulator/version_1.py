@@ -41,7 +41,7 @@ def as_version_1(path: Path, data: bytes) -> bytes | None:
     match path.name:
         case "node.json":
             return _node_file(data)
-        case "log-end":
+        case "log-end" | "applied":
             return None
         case "stable" if data == encode_state(HardState()):
             return None

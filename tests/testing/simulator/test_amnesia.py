@@ -1,0 +1,129 @@
+"""Members lose their disks and keep their ids, and nothing that was acknowledged is lost."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from planted import plain
+from planted_debts import WIPES, forgetful, grown, without_the_rule
+from planting import like, with_habits
+
+from matchengine.replication.raft.types import (
+    NO_DEBT,
+    SPENT_VOTE,
+    Configuration,
+    Entry,
+    EntryType,
+    HardState,
+    Position,
+    Restored,
+    Server,
+)
+from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, run
+from matchengine.testing.simulator.amnesia import Situation
+from matchengine.testing.simulator.faults import ALL
+from matchengine.testing.simulator.host import End
+from matchengine.testing.simulator.invariants import Claims, Seen
+from matchengine.testing.simulator.promise_rules import KeptPromises
+from matchengine.testing.simulator.rules import RealMajorities
+from matchengine.testing.simulator.timeline import SECOND
+from matchengine.testing.simulator.world import World
+
+FAULTS = (Fault.AMNESIA, Fault.MEMBERSHIP, Fault.POWER)
+
+
+def test_the_fault_is_on_by_default():
+    assert Fault.AMNESIA in ALL
+
+
+@pytest.mark.ci
+def test_every_situation_occurs_and_every_rule_holds(monkeypatch):
+    with_habits(like(plain, forgetful))(monkeypatch)
+    counts = Counter()
+    for seed in range(40):
+        result = run(Plan(seed, 8000, nodes=(3, 5)[seed % 2], faults=FAULTS))
+        assert result.failure is None, seed
+        counts.update(result.counts)
+        if all(counts[situation] >= 2 for situation in Situation):
+            return
+    pytest.fail(f"too rare: {[situation.value for situation in Situation if counts[situation] < 2]}")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("habits", [forgetful, grown], ids=["any cluster", "slow catch-ups"])
+def test_every_rule_holds_with_fresh_seeds_and_many_lost_disks(monkeypatch, search, habits):
+    with_habits(like(plain, habits))(monkeypatch)
+    for seed in search(seconds=60, at_least=20):
+        assert run(Plan(seed, 8000, nodes=(3, 5)[seed % 2], faults=FAULTS)).failure is None, seed
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_without_the_rule_a_leader_lacks_a_committed_entry(monkeypatch, nodes):
+    """The stricter rules would end the run before any harm is done."""
+    without_the_rule(monkeypatch)
+    with_habits(like(plain, forgetful))(monkeypatch)
+    plans = (Plan(seed, 8000, nodes, WIPES, without=(KeptPromises.name, RealMajorities.name)) for seed in range(40))
+    failures = (run(plan).failure for plan in plans)
+    assert any(failure is not None and failure.invariant == "leader completeness" for failure in failures)
+
+
+def test_a_process_starts_with_the_hint_of_what_it_has_applied(monkeypatch):
+    with_habits(like(plain, forgetful))(monkeypatch)
+    world = World(1, 1, ExchangeWorkload())
+    world.start()
+    host = world.hosts["n1"]
+    while host.process.replica.applied < 3:
+        world.timeline.step()
+    written_by = world.timeline.now + 2 * SECOND
+    while world.timeline.now < written_by:
+        world.timeline.step()
+    host.end_soon(End.POWER, 0)
+    host.start()
+    assert host.process.hint.terms.last.index >= 3
+
+
+def disk(terms, state):
+    entries = tuple(Entry(index, term, EntryType.NOOP, b"") for index, term in enumerate(terms, 1))
+    return Claims(Restored(state, None, entries))
+
+
+def commit_with_a_lost_disk(held_before, state_now):
+    """Leader n1 commits entry 3 of term 2, which n3 lacks; returns what was seen."""
+    seen = Seen()
+    seen.claims["n1"] = disk([1, 2, 2], HardState(2, "n1"))
+    seen.claims["n2"] = disk(held_before, HardState(2, "n1"))
+    seen.wipe("n2")
+    seen.claims["n2"] = disk([], state_now)
+    members = Configuration(tuple(Server(name, f"{name}:1") for name in ("n1", "n2", "n3")))
+    log = SimpleNamespace(commit=3, term=lambda _index: 2)
+    core = SimpleNamespace(term=2, log=log, membership=SimpleNamespace(latest=members))
+    leader = type("Leader", (), {"id": "n1", "core": core})()
+    RealMajorities(SimpleNamespace(count=lambda _what: None), seen, None)._committed(leader)
+    return seen
+
+
+@pytest.mark.parametrize(
+    ("held_before", "state_now", "counts"),
+    [
+        ([1, 2, 2], HardState(), True),
+        ([1, 2, 2], HardState(2, SPENT_VOTE, Position(2, 3)), True),
+        ([1, 2, 2], HardState(2, SPENT_VOTE, Position(2, 2)), False),
+        ([1, 2, 2], HardState(2, SPENT_VOTE, NO_DEBT), False),
+        ([1, 2], HardState(2, SPENT_VOTE, Position(2, 3)), False),
+    ],
+    ids=["takes no part", "owes it", "owes less", "owes nothing", "never had it"],
+)
+def test_a_lost_disk_counts_for_a_majority_only_while_its_server_answers_for_it(held_before, state_now, counts):
+    with nullcontext() if counts else pytest.raises(InvariantError, match=r"durable at \['n1'\]"):
+        commit_with_a_lost_disk(held_before, state_now)
+
+
+def test_a_server_whose_lost_disk_was_counted_must_owe_that_entry_later():
+    seen = commit_with_a_lost_disk([1, 2, 2], HardState())
+    seen.claims["n2"].hard_state = HardState(2, SPENT_VOTE, Position(2, 2))
+    with pytest.raises(InvariantError, match="neither holds nor owes the committed entry 3"):
+        KeptPromises(None, seen, None).saved(SimpleNamespace(id="n2"))
