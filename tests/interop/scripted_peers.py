@@ -99,9 +99,14 @@ class Victim:
     # --- what the leader says --------------------------------------------------------------
 
     async def join(self, term: int = TERM) -> Victim:
-        """The first words of the leader: the configuration, and one command."""
+        """The first words of the leader: the configuration, and one command.
+
+        An empty node asks its first caller what it has promised, so the leader listens for that long.  It has no
+        RaftAdmin, like a Go program without raftadmin.
+        """
         configuration = pb.Log(index=1, term=1, type=pb.Log.LOG_CONFIGURATION, data=encode_configuration(self.members))
-        await self.append([configuration], prev=0, term=term)
+        async with ScriptedPeer(BOSS.id) as boss:
+            await self.append([configuration], prev=0, term=term, rpc_header=boss.header)
         await self.lead(term)
         return self
 

@@ -6,10 +6,12 @@ import asyncio
 import threading
 from collections.abc import AsyncIterator
 
+import grpc
 import pytest
 from scripted_peers import OTHER, TERM, TIMEOUT_S, Victim, header, refusal
 
 from async_waiting import until
+from matchengine.errors import DivergedError
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Role
 from matchengine.replication.storage.storage import Storage
@@ -77,9 +79,27 @@ async def test_an_older_snapshot_of_a_later_leader_takes_nothing_back(v) -> None
     for _ in range(3):
         await v.lead()
     before = v.machine.commands.copy(), v.status.last_index, v.status.commit_index
-    for index, term, agrees in ((2, TERM, True), (3, TERM + 1, False)):
-        answer = await v.stub.InstallSnapshot(iter(offer(v, index, term, b"old", **by_other())))
-        assert answer.success is agrees
+    answer = await v.stub.InstallSnapshot(iter(offer(v, 2, TERM, b"old", **by_other())))
+    assert answer.success
+    assert (v.machine.commands, v.status.last_index, v.status.commit_index) == before
+
+
+@pytest.mark.parametrize("method", ["AppendEntries", "AppendEntriesPipeline", "InstallSnapshot"])
+async def test_a_leader_that_contradicts_a_committed_entry_is_refused_and_the_node_stops(v, method: str) -> None:
+    for _ in range(3):
+        await v.lead()
+    before = v.machine.commands.copy(), v.status.last_index, v.status.commit_index
+    other_entry = v.entry(b"other", index=3, term=TERM + 1)
+    append = v.request([other_entry], prev=2, prev_log_term=TERM, **by_other())
+    if method == "AppendEntries":
+        call = v.stub.AppendEntries(append)
+    elif method == "AppendEntriesPipeline":
+        call = v.stub.AppendEntriesPipeline(iter([append])).read()
+    else:
+        call = v.stub.InstallSnapshot(iter(offer(v, 3, TERM + 1, b"other", **by_other())))
+    assert await refusal(call) == (grpc.StatusCode.UNKNOWN, "entry 3 is committed here with another term")
+    with pytest.raises(DivergedError, match="the leader lacks entries that node a has applied"):
+        await asyncio.wait_for(v.node.wait_stopped(), TIMEOUT_S)
     assert (v.machine.commands, v.status.last_index, v.status.commit_index) == before
 
 

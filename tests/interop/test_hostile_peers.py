@@ -145,10 +145,6 @@ APPENDS: dict[str, tuple[Callable[[Victim], pb.AppendEntriesRequest], str]] = {
     "half a second of 10^9 ns": (lambda v: v.request([v.entry(appended_at={"nanos": 10**9})]), "not within a second"),
     "1025 entries": (lambda v: v.request([v.entry()] * 1025), "1025 are more than 1024"),
     "an entry that no message holds": (lambda v: v.request([v.entry(bytes(4 * 2**20 - 2048))]), "bytes are more than"),
-    "another entry where one is committed": (
-        lambda v: v.request([pb.Log(index=1, term=2)], prev_log_entry=0, prev_log_term=0),
-        "entry 1 is committed here with another term",
-    ),
     **{
         f"configuration: {name}": (lambda v, data=data: configuration(v, data), text)
         for name, (data, text) in CONFIGURATIONS.items()
