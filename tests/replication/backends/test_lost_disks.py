@@ -170,6 +170,23 @@ async def test_a_wiped_founder_stops_before_a_script_adds_its_old_members_again(
     await trio.halts("a", "has founded a second cluster")
 
 
+async def test_a_wiped_founder_stops_also_if_its_old_member_starts_while_it_is_being_added(nodes):
+    trio = Trio(nodes)
+    await trio.start("ab", members={name: trio.addresses[name] for name in "ab"})
+    await trio.settle()
+    await trio.stop("ab")
+    await trio.wipe("a")
+    await trio.start("a", bootstrap=True)
+    await trio.settle()
+    change = ChangeMembership(ChangeKind.ADD_VOTER, "b", trio.addresses["b"])
+    adding = asyncio.ensure_future(trio.running["a"].change_membership(change))
+    await asyncio.sleep(0.1)  # the change finds nobody there, and waits
+    await trio.start("b", timing=Timing("test", 10, 50, 60_000, 60_000, 60_000, 10))  # it calls nobody
+    with pytest.raises(MatchEngineError):
+        await adding
+    await trio.halts("a", "has founded a second cluster")
+
+
 @pytest.mark.ci
 async def test_a_founder_with_its_data_and_its_flag_restarts_as_a_member(nodes):
     trio = await Trio(nodes).found()

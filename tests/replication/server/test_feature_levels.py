@@ -168,6 +168,10 @@ async def test_a_level_out_of_bounds_is_refused_by_name(node, serving, failing, 
 # --- joining -------------------------------------------------------------------------------
 
 
+async def vet_nothing(_server):
+    pass
+
+
 async def add(node, server_id, address, kind=ChangeKind.ADD_VOTER):
     """The change as the node makes it; returns what was begun."""
     begun = []
@@ -178,7 +182,8 @@ async def add(node, server_id, address, kind=ChangeKind.ADD_VOTER):
         begun.append(server_id)
         return future
 
-    assert await node.feature_levels.change_membership(ChangeMembership(kind, server_id, address), begin) == 7
+    change = ChangeMembership(kind, server_id, address)
+    assert await node.feature_levels.change_membership(change, begin, vet_nothing) == 7
     return begun
 
 
@@ -245,7 +250,7 @@ async def test_levels_rise_only_when_a_node_that_is_being_added_can_be_asked(nod
         has_begun.set()
         return appended
 
-    adding = asyncio.ensure_future(node.feature_levels.change_membership(change, begin))
+    adding = asyncio.ensure_future(node.feature_levels.change_membership(change, begin, vet_nothing))
     await has_begun.wait()
     upgrade = asyncio.ensure_future(node.feature_levels.upgrade(None))
     adding.cancel()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import msgspec
@@ -178,19 +178,33 @@ class FeatureLevels:
 
     # --- joining ---------------------------------------------------------------------------
 
-    async def change_membership(self, change: ChangeMembership, begin: Callable[[], asyncio.Future[Outcome]]) -> Index:
+    async def change_membership(
+        self,
+        change: ChangeMembership,
+        begin: Callable[[], asyncio.Future[Outcome]],
+        vet: Callable[[Server], Awaitable[None]],
+    ) -> Index:
         """Start the change by ``begin()``, unless it adds a node that cannot take part or loses the majority.
 
-        Changes start in the order of the calls.
+        Changes start in the order of the calls.  One that adds a server also waits for ``vet(server)``.
         """
         async with self._asking:
             await require_majority(self._node, change)
             if change.kind in _ADDING:
-                await self._require_able(change)
+                # After the wait for the majority, during which the new node may have started.
+                await self._check_new_member(change, vet)
                 # The levels must not rise before it is a member, which an upgrade would ask.
                 return (await shield(begin())).index
             changing = begin()
         return (await changing).index
+
+    async def _check_new_member(self, change: ChangeMembership, vet: Callable[[Server], Awaitable[None]]) -> None:
+        """Run both checks at once, because each has to connect to the new member."""
+        vetting = asyncio.ensure_future(vet(Server(change.server_id, change.address)))
+        try:
+            await self._require_able(change)
+        finally:
+            await vetting  # also after a refusal: a node of another cluster is what it looks for
 
     async def _require_able(self, change: ChangeMembership) -> None:
         """Raise RefusedError for a node with another cluster, too low a level or other classes, unless it is silent."""

@@ -291,10 +291,14 @@ class Group:
         Raises RefusedError if a new server's version is too old for the cluster's feature level.
         """
         self._send_waiting()
-        async with self.lone_founder.changing(change):
+        try:
             return await self.feature_levels.change_membership(
-                change, lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done))
+                change,
+                lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done)),
+                self.lone_founder.vet_new_member,
             )
+        finally:
+            await shield(self.lone_founder.note_members())
 
     async def transfer_leadership(self, target: str | None = None) -> None:
         """Transfer leadership to ``target``, or by default to the most up-to-date voter."""

@@ -9,17 +9,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import Protocol
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.backends.choose import NodeBackend
 from matchengine.replication.host.peer_calls import LocalMember
 from matchengine.replication.host.peer_reports import ask_report
-from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Server
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.util.shielding import shield
 
 
 class _Member(LocalMember, Protocol):
@@ -34,8 +32,6 @@ class LoneFounder:
         self._node = node
         self._halt = halt
         self._callers: asyncio.Queue[Server] = asyncio.Queue(maxsize=1)
-        #: Keeps changes of the members in the order of their calls.
-        self._changing = asyncio.Lock()
 
     @property
     def is_lone(self) -> bool:
@@ -49,24 +45,17 @@ class LoneFounder:
 
     async def keep_checking(self) -> None:
         """Runs beside the node, while it is alone."""
-        await self._note_members()  # a crash may have come between a change and its record
+        await self.note_members()  # a crash may have come between a change and its record
         while self.is_lone:
             caller = await self._callers.get()
             await self._halt_if_member_of(caller)
 
-    @contextlib.asynccontextmanager
-    async def changing(self, change: ChangeMembership) -> AsyncIterator[None]:
-        """Surrounds a change of the members.  A script that sets up a cluster again would add the old members."""
-        async with self._changing:
-            adds_another = bool(change.address) and change.server_id != self._node.config.id
-            if self.is_lone and adds_another:
-                await self._halt_if_member_of(Server(change.server_id, change.address))
-        try:
-            yield
-        finally:
-            await shield(self._note_members())
+    async def vet_new_member(self, server: Server) -> None:
+        """Call this before ``server`` is added.  A script that sets up a cluster again would add the old members."""
+        if self.is_lone and server.id != self._node.config.id:
+            await self._halt_if_member_of(server)
 
-    async def _note_members(self) -> None:
+    async def note_members(self) -> None:
         """Record it if the node is no longer alone, or if a crash has kept it from founding."""
         if not self.is_lone:
             return
@@ -85,7 +74,7 @@ class LoneFounder:
         async with service_channel(other.address, self._node.tls) as channel:
             report = await ask_report(channel, other)
         # The caller may be the first member that this node has added.
-        await self._note_members()
+        await self.note_members()
         listed = None if report is None else report.configuration.get(config.id)
         is_member = listed is not None and listed.address == config.address
         if self.is_lone and is_member:
