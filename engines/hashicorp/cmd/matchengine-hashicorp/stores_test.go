@@ -99,6 +99,26 @@ func TestAVoteIsOneRecord(t *testing.T) {
 	}
 }
 
+func TestTheTermOfADebtIsWrittenOnce(t *testing.T) {
+	disk, err := wal.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Close()
+	counted := &crashing{disk, 10}
+	store := &stableStore{StableStore: counted, stop: func(err error) { t.Error(err) }}
+	_ = store.beginDebt(position{2, 5}, 3)
+	writesLeft := counted.writes
+	_ = store.SetUint64([]byte(currentTerm), 3)
+	if counted.writes != writesLeft {
+		t.Error("the same term is written again")
+	}
+	_ = store.SetUint64([]byte(currentTerm), 4)
+	if term, err := store.GetUint64([]byte(currentTerm)); term != 4 {
+		t.Errorf("term %d instead of 4 (%v)", term, err)
+	}
+}
+
 func TestAVoteInPartsCountsUntilTheFirstRecord(t *testing.T) {
 	disk, err := wal.Open(t.TempDir())
 	if err != nil {

@@ -38,6 +38,10 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	case currentTerm:
 		s.lock.Lock()
 		defer s.lock.Unlock()
+		// Raft enters the term that beginDebt has just stored, while the leader's first request waits.
+		if stored, err := s.readTerm(); err == nil && s.debt != nil && stored == value {
+			return nil
+		}
 		return s.writeTerm(value)
 	}
 	return s.watched(key, s.StableStore.SetUint64(key, value))
