@@ -93,7 +93,7 @@ async def asked(channel, sender):
 async def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificates, tmp_path):
     cluster = Cluster(tmp_path, IDS, certificates / "ours")
     own = TlsDirectory(certificates / "ours" / "b")
-    async with cluster.make("a"):
+    async with cluster.make("a"), cluster.make("c"):  # an empty node answers only after it has asked another founder
         address = cluster.members["a"]
         code, text = await asked(peer_channel(address, own, "a"), "c")
         assert (code, text) == (
@@ -108,7 +108,7 @@ async def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificat
 
 async def test_each_message_of_a_pipeline_has_the_id_of_the_certificate(certificates, tmp_path):
     cluster = Cluster(tmp_path, IDS, certificates / "ours")
-    async with cluster.make("a"):
+    async with cluster.make("a"), cluster.make("c"):  # an empty node answers only after it has asked another founder
         channel = peer_channel(cluster.members["a"], TlsDirectory(certificates / "ours" / "b"), "a")
         async with channel:
             stream = RaftTransportStub(channel).AppendEntriesPipeline()
