@@ -1,4 +1,4 @@
-"""Nodes of an exchange lose their disks while it trades, and are killed again while they catch up."""
+"""Node processes of an exchange lose their disks: beside nodes of a release, and while the exchange trades."""
 
 import asyncio
 import shutil
@@ -7,9 +7,11 @@ from itertools import count
 
 import grpc
 import pytest
-from running_nodes import TIMEOUT_S, RunningNode
+from running_nodes import SOURCES, TIMEOUT_S, RunningNode, cluster_of, started
 
 from async_waiting import until
+from git_history import RELEASES, program_at
+from go_programs import build
 from matchengine import BUY, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.replication.host.peer_reports import DEBT_KEY
@@ -17,6 +19,8 @@ from matchengine.replication.host.peer_reports import DEBT_KEY
 ROUNDS = 6
 TRADERS = 16
 MAX_ORDERS = 400_000
+#: The last release whose nodes know nothing of debts.
+RELEASE = "0.10.0"
 
 
 async def stats_of(cluster, node):
@@ -49,6 +53,45 @@ async def lose_disk(cluster, victim):
     for node in cluster.nodes:
         await cluster.caught_up(node)
     return has_debt
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
+async def test_a_wiped_node_does_not_elect_a_lagging_node_of_a_release(tmp_path, tmp_path_factory, request, engine):
+    old = program_at(RELEASES[RELEASE], tmp_path_factory, ".")
+    if engine == ClusterEngine.HASHICORP:
+        request.getfixturevalue("go_programs")
+        build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")
+    cluster = cluster_of(old / "src", 3, tmp_path, engine)
+    leader, wiped, lagging = cluster.nodes
+    wiped.program = SOURCES
+    acknowledged = list(range(1, 21))
+    async with started(cluster):
+        async with ExchangeClient(cluster.addresses, timeout_s=TIMEOUT_S) as client:
+            await client.add_instrument("ACME", "1", "1")
+            await cluster.caught_up(lagging)
+            lagging.kill()
+            for number in acknowledged:
+                await client.new_order("ACME", BUY, "1", "1", cl_ord_id=number)
+        leader.kill()
+        wiped.kill()
+        shutil.rmtree(wiped.data_dir)
+        wiped.start()
+        lagging.start()
+
+        # The warning comes after several election timeouts, in which the lagging node has asked for votes.
+        waits = f"until more of these voters answer it: {leader.id}."
+        await until(lambda: waits in wiped.last_words() or lagging.role() == "leader", "the wiped node has decided")
+        assert lagging.role() != "leader"
+
+        leader.start()
+        for node in cluster.nodes:
+            await cluster.caught_up(node)
+        async with ExchangeReader(cluster.addresses, timeout_s=TIMEOUT_S) as reader:
+            resting = [int(order.cl_ord_id) for order in await reader.open_orders()]
+        assert sorted(resting) == acknowledged
+        assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
+        assert DEBT_KEY not in await cluster.admin.stats(wiped.address)
 
 
 @pytest.mark.nightly
