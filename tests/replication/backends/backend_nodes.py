@@ -13,7 +13,7 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.settings import Timing
-from matchengine.replication.raft.types import Entry, Role
+from matchengine.replication.raft.types import NO_DEBT, Entry, Role
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replication.sessions import SessionMachine
 from matchengine.service import core_services, exchange_services, serve
@@ -95,6 +95,9 @@ class Nodes:
         node = await self.start(name, bootstrap=True, **more)
         if node.config.engine == "matchengine":
             replica = node.group.backend.replica
+            # A write that is pending during these ticks would look like a slow disk.
+            core = replica.core
+            await until(lambda: core.debt == NO_DEBT and not core.writes.number_of_vote(), pause_s=0.001)
             for _ in range(2 * TIMING.heartbeat_timeout_ms // TIMING.tick_ms):
                 if replica.status().role is Role.FOLLOWER:
                     replica.tick()  # instead of a second of waiting

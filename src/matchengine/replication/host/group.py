@@ -37,6 +37,7 @@ from matchengine.replication.host.link_probes import LinkProbes
 from matchengine.replication.host.lone_founder import LoneFounder
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import RUNNING_LOOP, LeaderReader, ask_snapshot_turn, settler
+from matchengine.replication.host.peer_reports import wait_until_recalled
 from matchengine.replication.host.recalling import Recalling
 from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.host.snapshot_pause import expected_pause_s
@@ -45,7 +46,7 @@ from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.raft.pace import latest_answer_s
-from matchengine.replication.raft.proposals import ChangeMembership
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, Server, ServerId, Term
 from matchengine.replication.sessions import SessionCommand, SessionMachine
@@ -292,13 +293,17 @@ class Group:
         """
         self._send_waiting()
         try:
-            return await self.feature_levels.change_membership(
+            index = await self.feature_levels.change_membership(
                 change,
                 lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done)),
                 self.lone_founder.vet_new_member,
             )
         finally:
             await shield(self.lone_founder.note_members())
+        if change.kind is ChangeKind.ADD_VOTER and change.server_id != self.config.id:
+            voter = Server(change.server_id, change.address)
+            await wait_until_recalled(self.links.to(voter).urgent, voter, self.term)
+        return index
 
     async def transfer_leadership(self, target: str | None = None) -> None:
         """Transfer leadership to ``target``, or by default to the most up-to-date voter."""

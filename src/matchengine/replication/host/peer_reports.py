@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 from collections.abc import Mapping
 from typing import Final
@@ -12,13 +13,16 @@ import grpc
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.host.peer_calls import ask_status
 from matchengine.replication.raft.recall import CANNOT_TELL, PeerReport
-from matchengine.replication.raft.types import Configuration, Position, Server, Suffrage
+from matchengine.replication.raft.types import Configuration, Position, Server, Suffrage, Term
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.wire.raft_admin_pb2 import StatsRequest
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 #: The key that a node adds to HashiCorp Raft's statistics while it has a debt.
 DEBT_KEY: Final = "has_debt"
+#: Enough for a distant voter's two rounds of questions.
+_RECALL_S: Final = 2.0
+_POLL_S: Final = 0.005
 #: A server in ``latest_configuration``.  A call of its own would give the members of another moment than the log's end.
 _SERVER: Final = re.compile(r"\{Suffrage:(Voter|Nonvoter|Staging) ID:(.*?) Address:(\S*)\}", re.DOTALL)
 
@@ -28,6 +32,21 @@ async def ask_report(channel: grpc.aio.Channel, server: Server) -> PeerReport | 
     report, status = await asyncio.gather(_ask_stats(channel), ask_status(channel, HANDSHAKE_S))
     is_another_node = status is not None and status.id != server.id
     return None if is_another_node else report
+
+
+async def wait_until_recalled(channel: grpc.aio.Channel, server: Server, term: Term) -> None:
+    """Wait a moment for a new voter to learn its debt, and with it ``term``; return at once if it does not run.
+
+    Until then it needs the other voters to answer, so the loss of one of three would stop the cluster.
+    """
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_RECALL_S):
+            while True:
+                report = await ask_report(channel, server)
+                is_still_asking = report is not None and report.has_debt and report.term < term
+                if not is_still_asking:
+                    return
+                await asyncio.sleep(_POLL_S)
 
 
 async def _ask_stats(channel: grpc.aio.Channel) -> PeerReport | None:
