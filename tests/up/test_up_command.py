@@ -112,11 +112,13 @@ def test_a_bot_buys_and_the_venue_outlasts_every_kill(tmp_path):
 @pytest.mark.ci
 def test_the_first_node_gets_its_lost_directory_back_from_the_others(tmp_path):
     example_on_free_ports(tmp_path)
-    with started(tmp_path) as (_, first), ExchangeReader(first["nodes"]) as reader:
-        orders = reader.totals().orders
+    with started(tmp_path) as (_, first):
+        before = run_here("cluster", "status", "--json", "--addresses", first["nodes"][0])
     shutil.rmtree(tmp_path / "crypto-data" / "node1")
-    with started(tmp_path) as (_, again), ExchangeReader(again["nodes"][0]) as reader:
-        assert reader.totals().orders >= orders > 0
+    with started(tmp_path) as (_, again):
+        after = run_here("cluster", "status", "--json", "--addresses", again["nodes"][0])
+        (cluster_id,) = {json.loads(line)["cluster_id"] for line in (before.out + after.out).splitlines()}
+        assert (after.code, bool(cluster_id)) == (0, True)
         assert bitcoins_of_alice(again) == 1
 
 

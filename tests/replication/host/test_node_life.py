@@ -226,7 +226,7 @@ async def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_pa
         (tmp_path / "a" / "snapshots").touch()  # a directory that is only gone would be made again
         with pytest.raises(grpc.aio.AioRpcError, match="creating"):
             await stub.InstallSnapshot(iter([first, wire.encode_snapshot_data(first.rpc_header, b"1")]))
-        with pytest.raises(StorageError, match=r"creating .* restart the node"):
+        with pytest.raises(StorageError, match=r"creating .* move it away"):
             await follower.wait_stopped()
 
 

@@ -55,7 +55,7 @@ REFUSALS = {
     "data_dir": r"node\.json: format version {}, this version reads 1 to 2; use the version that wrote it",
     "frames": r"\.log, offset 0: the segment has format version {}, this version reads 1 to 2;",
     "log_end": r"log-end, offset 0: the record has format version {}, this version reads 1; use the version",
-    "stable": r"stable, offset 0: the record has format version {}, this version reads 1;",
+    "stable": r"stable, offset 0: the record has format version {}, this version reads 1 to 2;",
 }
 
 

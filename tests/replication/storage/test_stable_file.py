@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from matchengine.errors import CorruptionError, StorageError
-from matchengine.replication.raft.types import HardState
+from matchengine.replication.raft.types import SPENT_VOTE, HardState, Position
 from matchengine.replication.storage.files import Fuse, OsFileSystem, make_directory
 from matchengine.replication.storage.stable import StableFile
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
@@ -47,10 +47,16 @@ def test_a_shorter_or_longer_record_is_refused(path):
 
 def test_an_unknown_format_version_is_refused(path, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("matchengine.replication.storage.stable.FORMAT_VERSION", 2)
+        patch.setattr("matchengine.replication.storage.stable.FORMAT_VERSION", 3)
         StableFile(OsFileSystem(), path, Fuse()).save(STATE)
-    with pytest.raises(CorruptionError, match="the record has format version 2, this version reads 1"):
+    with pytest.raises(CorruptionError, match="the record has format version 3, this version reads 1 to 2"):
         load(path)
+
+
+def test_only_a_record_with_a_debt_has_the_format_that_older_versions_refuse(path):
+    for state, version in ((HardState(7, SPENT_VOTE, Position(6, 2**40)), 2), (HardState(7, SPENT_VOTE), 1)):
+        StableFile(OsFileSystem(), path, Fuse()).save(state)
+        assert (load(path), path.read_bytes()[8]) == (state, version)
 
 
 def test_the_file_is_for_its_owner_alone(path):

@@ -89,11 +89,6 @@ class DataDir:
         """File with which an operator forces a new configuration."""
         return self.path / PEERS_NAME
 
-    @property
-    def applied_path(self) -> Path:
-        """The file that records which entries the node has applied."""
-        return self.path / "applied"
-
     @classmethod
     def open(
         cls,
