@@ -27,17 +27,17 @@ FUTURES = (
         {" + self.open_value(BUY)": ""}, "margin", "opens an order that needs|takes .* out"),
     bug("an unrealised loss is available", Wallet.available,
         {"position.unrealized_profit() - ": "max(position.unrealized_profit(), 0) - "},
-        "margin", "opens an order that needs", seed=6),
+        "margin", "opens an order that needs", seed=13),
     bug("a closing fill leaves the isolated wallet as it is", State._close,
         {"if position.isolated_wallet:": "if False:"}, "futures", "the isolated wallet is"),
     # --- funding ---
     bug("shorts pay funding like longs", funding.pay_funding,
-        {"position.notional()": "abs(position.notional())"}, "margin", "of funding, not"),
+        {"position.notional()": "abs(position.notional())"}, "margin", "of funding, not", seed=1),
     bug("the fund does not get what rounding leaves of funding", funding.pay_funding,
-        {"if paid_in:": "if False:"}, "futures", "the futures wallets minus the costs"),
+        {"if paid_in:": "if False:"}, "futures", "the futures wallets minus the costs", seed=9),
     # --- liquidation ---
     bug("a falling mark rings no alarm", liquidation.set_alarms,
-        {"low=contract.mark - reach, ": ""}, "margin", "below its maintenance margin", seed=4),
+        {"low=contract.mark - reach, ": ""}, "margin", "below its maintenance margin", seed=17),
     bug("a margin call liquidates", liquidation.Liquidations._examine,
         {"if equity <= maintenance:": "if equity * _CALL_PERCENT <= maintenance * 100:"},
         "margin", "is liquidated .* above its maintenance margin", seed=1),
@@ -45,7 +45,7 @@ FUTURES = (
         {"OPPOSITE[side]": "side"}, "futures", "the positions add up to"),
     # --- reduce-only ---
     bug("a resting reduce-only order is never cut", orders._excess_of_reduce_only,
-        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=2),
+        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=3),
     bug("a new reduce-only order is not cut to the position", Orders._match,
         {"min(lots, checks.reducible(order.position, command.side, command.price))":
          "checks.reducible(order.position, command.side, command.price) and min(lots, 20)"},

@@ -39,5 +39,5 @@ MARKET = (
             (F.KILL,), habits=trading, seed=9),
     Planted("subscribers leave a delisted instrument before its end", "", "feeds",
             edited(has_ended, {" and sequence >= engine.book_sequence(instrument)": ""}),
-            (F.KILL,), habits=trading, seed=18),
+            (F.KILL,), habits=trading, seed=22),
 )  # fmt: skip

@@ -36,7 +36,8 @@ MONEY = (
     # --- holds ---
     bug("a buy holds its quantity, not its notional", own_hold,
         {"price = order.hold_price if order.pays_as_it_goes else order.price": "price = 1"}),
-    bug("a stop buy without a limit holds nothing", own_hold, {"order.hold_price if order.pays_as_it_goes else ": ""}),
+    bug("a stop buy without a limit holds nothing", own_hold, {"order.hold_price if order.pays_as_it_goes else ": ""},
+            seed=1),
     bug("the fee of a hold is rounded down", cost, {"fee_of(amount, rate, prepaid)": "-fee_of(-amount, rate)"}),
     bug("a hold overwrites what is locked", Funds.hold,
         {"balance.locked += needed - before": "balance.free += balance.locked - before; balance.locked = needed"}),
@@ -45,19 +46,19 @@ MONEY = (
     bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
     bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
     bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=6),
-    bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}),
+    bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}, seed=1),
     # --- settlement ---
     bug("a market buy spends more than its account has", Matching._payable,
         {"min(taker.leaves, most // price)": "taker.leaves"},
         # No report can carry a balance below 0.
-        caught_by="clear stop", saying="stops: OverflowError.*negative", seed=3),
+        caught_by="clear stop", saying="stops: OverflowError.*negative", seed=4),
     bug("a buyer pays its limit, not the price of the trade", Funds.settle,
-        {"paid = quote": "paid = quote // price * (order.price or price)"}),
+        {"paid = quote": "paid = quote // price * (order.price or price)"}, seed=1),
     bug("the fee account gets a fee that nobody has paid", Funds.settle,
         {"self.post(order.account, fee_asset, -fee)": "pass"}),
-    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}),
+    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}, seed=2),
     bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}, seed=1),
-    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=2),
+    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=5),
     # --- funding ---
     bug("the last number is paid again", Funding._execute,
         {"if self._has_used_number(request):":

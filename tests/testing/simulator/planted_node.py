@@ -76,15 +76,15 @@ NODE = (
     Planted("a snapshot has the half of a command", "", "state-machine safety",
             several(edited(Applier._begin_snapshot, {"not self.is_readable": "self.restoring"}),
                     edited(Applier._is_due, {"self.is_readable and ": ""})),
-            (F.SUCCESSION,), habits=steady_short, seed=15),
+            (F.SUCCESSION,), habits=steady_short, seed=19),
     Planted("entries are applied while a snapshot is captured", "", "state-machine safety",
             edited(Applier._stands_still, {"self.restoring or self._capturing or": "self.restoring or"}),
             (F.SUCCESSION,), habits=steady_short, seed=4),
     Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
             edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
-            habits=steady_tiny, seed=23),
+            habits=steady_tiny, seed=81, seeds=100),
     Planted("a snapshot has the term of the first entry of its last batch", "", "log matching",
-            edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), steps=3000, seed=5,
+            edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), steps=3000, seed=32,
             habits=like(steady_short, fault_gap_us=300 * MS, client_count=2, disk_latency=(5 * MS, 60 * MS),
                         learners=0, grows=False)),
     Planted("the members of a restored snapshot are not noted", "", "members of the log",
@@ -95,12 +95,12 @@ NODE = (
     Planted("a snapshot that is asked for during a restore is not answered", "", "progress",
             edited(Applier._start_restore, {
                 "self._answer_asked(meta)": "pass", "self._snapshot_if_due()": "pass"}),
-            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=8,
-            saying="owes an operator a snapshot"),
+            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=65,
+            seeds=100, saying="owes an operator a snapshot"),
     # --- files ---
     Planted("the first of several records of the vote is written", "", "durability",
             edited(Storage.perform, {"states[-1]": "states[0]"}), (F.SUCCESSION, F.AMBUSH), 5, habits=slow_disks,
-            seed=7),
+            seed=50, seeds=100),
     Planted("a log that conflicts with a snapshot is kept at the start", "", "durability",
             edited(Storage._log_contains, {".term == snapshot.term": " is not None"}),
             (F.SUCCESSION,), habits=steady_tiny, seed=16),
@@ -108,7 +108,7 @@ NODE = (
             edited(SegmentedLog._write, {
                 "self._fs.fdatasync(self._handle)":
                 "if batch[-1] is not self._pending[-1]:\n        return\n    self._fs.fdatasync(self._handle)"}),
-            (F.POWER, F.KILL), habits=many_frames, seed=2, saying="refuses .*bytes changed after they were written"),
+            (F.POWER, F.KILL), habits=many_frames, seed=4, saying="refuses .*bytes changed after they were written"),
     Planted("the end of the log is recorded before it is synced", "", "clear stop",
             edited(SegmentedLog._write, {
                 "self._end.note(batch[-1].index, batch[-1].term)": "pass",
@@ -129,13 +129,13 @@ NODE = (
                 "replace_file(self._fs, self._path, encode(state))":
                 "other = self._path.with_name('next')\n        replace_file(self._fs, other, encode(state))\n"
                 "        self._fs.rename(other, self._path)"}),
-            (F.POWER,), habits=like(fault_gap_us=400 * MS), saying="refuses .*could vote twice"),
+            (F.POWER,), habits=like(fault_gap_us=400 * MS), saying="refuses .*could vote twice", seed=1),
     # --- sessions ---
     Planted("a gap in the numbers of a session is accepted", "", "acknowledged commands kept",
             edited(SessionTable.admit, {"sequence != session.last + 1": "False"}), (F.SUCCESSION,), habits=steady),
     Planted("an acknowledgement takes one answer too many", "", "progress",
             edited(Session.acknowledge, {"self.acknowledged < sequence": "self.acknowledged <= sequence"}),
-            (F.SUCCESSION,), habits=steady, seed=9, saying="refused: .*ALREADY_ACKNOWLEDGED"),
+            (F.SUCCESSION,), habits=steady, seed=21, saying="refused: .*ALREADY_ACKNOWLEDGED"),
     Planted("a session that ends leaves its bytes behind", "", "held answers",
             edited(SessionTable.close, {"self.answer_bytes -= session.answer_bytes": "pass"}),
             (F.SUCCESSION,), habits=like(steady, session_idle_us=SECOND), seed=2),
@@ -182,7 +182,7 @@ NODE = (
             habits=steady_short, seed=3),
     Planted("the rules of instruments are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "rules", passed_over), (F.SUCCESSION,),
-            habits=steady_short, seed=3),
+            habits=steady_short, seed=8),
     Planted("cancellations at a later time are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "timers", passed_over),
             (F.SUCCESSION,), habits=steady_short, seed=3),
@@ -192,10 +192,10 @@ NODE = (
             (F.KILL,), habits=steady),
     Planted("a resumed feed leaves out a report", "", "feeds",
             edited(reports_after, {"first_sequence=sequence + 1": "first_sequence=sequence + 1 + (sequence == 9)"}),
-            (F.KILL,), habits=steady, seed=1),
+            (F.KILL,), habits=steady, seed=2),
     Planted("a feed goes on over a restored snapshot", "", "feeds",
             edited(Journal.stand_at, {"self._table, self._reached = Table(index, time), index": "return"}),
-            (F.SUCCESSION,), habits=steady_short, seed=3),
+            (F.SUCCESSION,), habits=steady_short, seed=8),
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
             around(SessionDriver, "end", go_on_in_a_new_session),
@@ -203,6 +203,6 @@ NODE = (
     Planted("a client acknowledges what it has only sent", "", "progress",
             edited(CommandQueue.stream_ended, {
                 "self._written = 0": "self.acknowledged += self._written\n    self._written = 0"}),
-            (F.SUCCESSION, F.KILL), habits=like(steady, think_us=20 * MS), seed=1,
+            (F.SUCCESSION, F.KILL), habits=like(steady, think_us=20 * MS), seed=4,
             saying="refused: .*ALREADY_ACKNOWLEDGED"),
 )  # fmt: skip

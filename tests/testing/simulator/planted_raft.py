@@ -7,6 +7,7 @@ from planting import (
     Planted,
     around,
     busy,
+    calm,
     edited,
     hasty,
     hasty_short,
@@ -90,9 +91,10 @@ RAFT = (
             seed=1),
     Planted("a vote that answers an older request counts", "", "election safety",
             edited(Candidacy.vote_answered, {" and request is self._request": ""}),
-            (), steps=2000, habits=like(steady, disk_latency=(100 * MS, 600 * MS)), seed=5),
+            (F.SUCCESSION, F.HELD, F.HANGING_DISK, F.SLOW_DISK), steps=4000, habits=like(calm, hasty), seed=4),
     Planted("half of an even number elects", "", "election safety",
-            edited(quorum.majority, {"voters // 2 + 1": "(voters + 1) // 2"}), (F.SUCCESSION,), 4, habits=steady),
+            edited(quorum.majority, {"voters // 2 + 1": "(voters + 1) // 2"}), (F.SUCCESSION,), 4, habits=steady,
+            seed=1),
     # --- replication ---
     Planted("half of an even number commits", "", "real majorities",
             edited(quorum.reached_by_majority, {"(len(values) - 1) // 2": "len(values) // 2"}),
@@ -101,14 +103,15 @@ RAFT = (
             edited(Leadership.__init__, {"(EntryType.NOOP).index": "(EntryType.NOOP).index - 1"}),
             (F.SUCCESSION,), habits=steady),
     Planted("entries are cut off behind a shorter append", "thesis 3.5", "lost for a reason",
-            edited(follower._first_conflict, {
-                "entry.index\n    return 0":
-                "entry.index\n    behind = max(prev + len(request.entries), log.commit) + 1\n"
-                "    return behind if behind <= log.last_index else 0"}),
+            edited(follower._receive_entries, {
+                "if conflict:\n":
+                "behind = max(proven, log.commit) + 1\n"
+                "    conflict = conflict or (behind if behind <= log.last_index else 0)\n"
+                "    if conflict:\n"}),
             (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=2),
     Planted("entries are compared with the log as it was before its cut", "", "durable claims",
             edited(follower._receive_entries, {"request.entries, log.last_index)": "request.entries, last)"}),
-            (F.SUCCESSION,), habits=steady, seed=8),
+            (F.SUCCESSION,), habits=steady, seed=13),
     Planted("an append beyond the log's end is taken", "thesis 3.5", "committed in order",
             edited(follower._agrees, {"(term is None and prev < core.log.first_index)": "term is None"}),
             (F.SUCCESSION,), habits=steady, seed=12),
@@ -138,7 +141,7 @@ RAFT = (
                 # It needs logs of two leaders that the one before them has not seen.
                 replaced(ambush, "_TWO_LEADERS", 1.0)),
             (F.SUCCESSION,), habits=like(narrow, fault_gap_us=500 * MS, think_us=40 * MS, disk_latency=(MS, 10 * MS)),
-            seed=32),
+            seed=33),
     # --- reads ---
     Planted("a read begins at the applied index", "thesis 6.4", "living sessions",
             edited(Leadership._begin_reads, {"self._core.log.commit": "self._core.log.applied"}), TRAPS, habits=hasty,
@@ -153,16 +156,17 @@ RAFT = (
             edited(Leadership.resign, {"self.reads.give_up()": "()"}), (F.SUCCESSION,), steps=5000,
             habits=like(steady, client_count=1), seed=1),
     Planted("reads wait for a voter that was removed", "", "prompt leaders",
-            edited(Leadership._make_change, {"self._confirm_reads()": "pass"}), PAIRS, 2, habits=pair, seed=23),
+            edited(Leadership._make_change, {"self._confirm_reads()": "pass"}), PAIRS, 2, habits=pair, seed=28),
     Planted("entries wait for a voter that was removed", "", "prompt leaders",
-            edited(Leadership._make_change, {"self._advance_commit()": "pass"}), PAIRS, 2, habits=pair, seed=1),
+            edited(Leadership._make_change, {"self._advance_commit()": "pass"}), PAIRS, 2, habits=pair, seed=52,
+            seeds=100),
     # --- members ---
     Planted("members change before the leader has committed anything", "thesis 4.1, 2015 correction", "real majorities",
-            edited(Leadership._may_change, {" and self.has_committed": ""}), CHANGES, habits=hasty, seed=7),
+            edited(Leadership._may_change, {" and self.has_committed": ""}), CHANGES, habits=hasty, seed=9),
     Planted("members that were never committed stay when they are cut off", "thesis 4.1", "members of the log",
             edited(Membership.truncate_from, {"len(self._history) > 1": "len(self._history) > 2"}),
             (F.AMBUSH, F.MEMBERSHIP, F.PARTITION, F.SNAPSHOT), steps=4000,
-            habits=like(hasty_short, work_latency=USUAL_WORK), seed=8),
+            habits=like(hasty_short, work_latency=USUAL_WORK), seed=33),
     Planted("committed members count one entry late", "", "members of the log",
             edited(Membership.commit, {"[0] <= index": "[0] < index"}), CHANGES, habits=hasty),
     Planted("a start overlooks members right behind the snapshot", "", "members of the log",
@@ -174,10 +178,10 @@ RAFT = (
             (F.AMBUSH, F.PARTITION, F.SNAPSHOT), habits=hasty_short, seed=2),
     Planted("the commit index passes a snapshot that comes in", "", "state-machine safety",
             edited(Installer.received, {"request.snapshot.index <= core.log.commit": "False"}),
-            (F.HELD,), habits=overtaken_snapshots, seed=3),
+            (F.HELD,), habits=overtaken_snapshots, seed=4),
     Planted("what was handed out before a snapshot is handed out again", "", "clear stop",
             edited(RaftLog.reset, {"self.durable = self.handed = ": "self.durable = "}),
             (F.SUCCESSION,), habits=steady_short, seed=1, saying="stops: IndexError.*tuple index"),
     Planted("entries are handed to a machine that has them already", "", "own answers",
-            edited(RaftLog.take_apply, {"self.handed + 1": "self.applied + 1"}), (), habits=hasty_tiny),
+            edited(RaftLog.take_apply, {"self.handed + 1": "self.applied + 1"}), (), habits=hasty_tiny, seed=1),
 )  # fmt: skip

@@ -36,7 +36,7 @@ READS = (
     Planted("a later message joins the follower's question that is in flight", "thesis 6.4", "linearizable reads",
             several(replaced(SharedReads, "_limit_wait", never),
                     edited(SharedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
-            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=2),
+            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=3),
     # --- grants ---
     Planted("only the first read of a message needs a grant", "", "granted accounts",
             around(market_data, "require_account", check_only_the_first), (F.KILL,), habits=sharing),

@@ -63,7 +63,7 @@ REQUESTS = (
         {"first += count": "pass"}, caught_by="granted accounts"),
     bug("a trader's gateway needs no grants of its own", Grants.screened,
         {"batch = self._screened_for_traders(batch)": "return self._screened_for_traders(batch)"},
-        caught_by="granted accounts"),
+        caught_by="granted accounts", seed=1),
     bug("the batches of a trader's gateway are malformed", Grants.screened,
         {"batch.startswith(_FOR_TRADERS)": "batch.startswith(_FOR_TRADERS) and not client.startswith(TRADER)"}),
     bug("a trader's gateway gets the reports of all its accounts", Grants.visible_to,
