@@ -142,6 +142,16 @@ class SessionExpiredError(MatchEngineError):
     Unacknowledged commands may or may not have taken effect.  The client continues in a new session.
     """
 
+    #: Whether the cluster has said nothing about how the session ended.
+    is_unexplained = False
+
+
+class SessionRolledBackError(SessionExpiredError):
+    """A recovery from a lost majority has dropped commands that this session had acknowledged.
+
+    Read the state to see what remains.  The client continues in a new session.
+    """
+
 
 class SessionClosedError(SessionExpiredError):
     """The cluster or an operator closed the session; the message says why.

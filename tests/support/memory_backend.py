@@ -43,7 +43,7 @@ class MemoryBackend:
     cluster_id = ""
     machine_is_readable = True
     debt = NO_DEBT
-    data_dir = SimpleNamespace(is_lone_founder=False)
+    data_dir = SimpleNamespace(is_lone_founder=False, predecessors=())
     applied_terms = AppliedTerms()
 
     def __init__(self, log: MemoryLog, config: NodeConfig, listener: Listener) -> None:
@@ -88,7 +88,7 @@ class MemoryBackend:
     async def open(self) -> None:
         pass
 
-    def keep_cluster_id(self, cluster_id: str) -> None:
+    def keep_cluster_id(self, cluster_id: str, predecessors: tuple[str, ...]) -> None:
         self.cluster_id = cluster_id
 
     def add_to(self, server: Any) -> None:

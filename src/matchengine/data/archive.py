@@ -116,7 +116,7 @@ class Archiver:
         """Raise RefusedError unless the files were written from this exchange."""
         files = self._files
         end = await self.feed.end()
-        if files.cluster not in ("", self.feed.cluster):
+        if files.cluster not in ("", self.feed.cluster, *self.feed.predecessors):
             raise _other_cluster(files.cluster, self.feed.cluster)
         reached = max(files.sequence, files.unconfirmed)
         if end is not None and end < reached:

@@ -75,6 +75,11 @@ class ArchivedFeed(ABC):
         return self._reader.cluster.id
 
     @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The identities of that cluster before its recoveries."""
+        return self._reader.cluster.predecessors
+
+    @property
     def directory(self) -> Path:
         """Its directory in an archive.
 

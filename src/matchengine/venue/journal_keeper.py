@@ -118,7 +118,15 @@ class JournalKeeper(Keeper):
         """See :class:`Keeper`."""
         return self.journal.is_overfull
 
-    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
+    def open(
+        self,
+        data_dir: str,
+        node_id: str,
+        cluster_id: Callable[[], str],
+        *,
+        is_exact: bool = True,
+        predecessors: tuple[str, ...] = (),
+    ) -> None:
         """See :class:`Keeper`."""
         self._is_exact = is_exact
         self._fs = self._given_fs or file_system_for(Path(data_dir))
@@ -131,7 +139,7 @@ class JournalKeeper(Keeper):
                     self._set_mode(mode_file, _OFF)
                 return
             open_directory(self._fs, directory, re.compile(re.escape(_OWNER)))
-            self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()))
+            self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()), predecessors)
             self.journal = Journal.open(
                 self._fs, directory, retention=self.retention, memory_bytes=self._memory_bytes, on_damage=_log_damage
             )
@@ -293,7 +301,7 @@ def _contradicts(mark: _Mark, state: _Mark) -> bool:
     return earlier.time > later.time
 
 
-def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
+def _claim(fs: FileSystem, directory: Path, node: Owner, predecessors: tuple[str, ...]) -> Owner:
     """The owner of the directory, which ``node`` becomes if it is empty; DataDirError if it is somebody else's."""
     file = directory / _OWNER
     if not fs.exists(file) and not journal_names(fs, directory):
@@ -307,7 +315,7 @@ def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
             f"{file}: it is gone or damaged; write {own} into it if the journal is this node's, or {_MOVE_AWAY}"
         ) from error
     # The node writes the identity into node.json first.
-    if found.cluster_id not in ("", node.cluster_id):
+    if found.cluster_id not in ("", node.cluster_id, *predecessors):
         raise DataDirError(f"{directory}: the journal belongs to another cluster, {found.cluster_id}; {_MOVE_AWAY}")
     if not found.cluster_id and found.node_id != node.node_id:
         raise DataDirError(f"{directory}: the journal belongs to node {found.node_id!r}; {_MOVE_AWAY}")

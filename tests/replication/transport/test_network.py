@@ -7,6 +7,7 @@ import os
 import socket
 import threading
 from contextlib import closing, suppress
+from types import SimpleNamespace
 
 import grpc
 import msgspec
@@ -470,7 +471,7 @@ async def test_a_name_is_looked_up_again_when_the_wrong_server_answers(w, monkey
     """The peer's former IP address belongs to another server now, so the connection to it does not fail."""
 
     def of_another_cluster(server):
-        server.add_generic_rpc_handlers((OtherClusters("x", lambda: "bb", lambda: False),))
+        server.add_generic_rpc_handlers((OtherClusters("x", SimpleNamespace(cluster_id="bb"), lambda: False),))
 
     if stranger == "another cluster":
         wrong, w.network._cluster_id = await w.serve_with(of_another_cluster), lambda: "aa"

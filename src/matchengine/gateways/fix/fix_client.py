@@ -158,7 +158,8 @@ class FixClient:
 
     def _is_restored(self, stored: pb.GatewaySession) -> bool:
         """Whether these numbers come from the backup of another cluster."""
-        return bool(self._cluster) and stored.cluster not in (0, self._cluster)
+        recovered_from = (int(each, 16) for each in self._reader.cluster.predecessors)
+        return bool(self._cluster) and stored.cluster not in (0, self._cluster, *recovered_from)
 
     def _began(self, stored: pb.GatewaySession, logon: Message) -> int:
         """When these numbers began.  A schedule needs a time, so the Logon's stands in for one that is not known."""

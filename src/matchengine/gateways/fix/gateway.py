@@ -36,7 +36,7 @@ from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import CredentialsError, TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.cluster_check import successor_of
+from matchengine.replication.client.cluster_check import replacement_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.refusals import UnauthenticatedError
 from matchengine.util.bind_errors import bind_failure
@@ -166,7 +166,7 @@ class FixGateway:
             raise error
         channels = Channels(self._config.tls, cluster=self._cluster)
         try:
-            successor = await successor_of(parse_addresses(self._config.nodes), channels)
+            successor = await replacement_of(parse_addresses(self._config.nodes), channels)
         finally:
             await channels.close()
         if successor:

@@ -30,6 +30,6 @@ async def keep_identity(machine: SessionMachine, backend: Backend) -> None:
     finally:
         machine.on_identity = before
     try:
-        await asyncio.to_thread(backend.keep_cluster_id, machine.cluster_id)
+        await asyncio.to_thread(backend.keep_cluster_id, machine.cluster_id, machine.predecessors)
     except OSError as error:
         logger.warning("the identity of the cluster is written at the next start: %(error)s", {"error": error})

@@ -6,10 +6,12 @@ import logging
 
 from matchengine.errors import StorageError
 from matchengine.replication.backends.node_files import NodeFiles
+from matchengine.replication.backends.stored_classes import sessions_in
 from matchengine.replication.config import NodeConfig, check_address
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Configuration, Restored, Server, Suffrage
 from matchengine.replication.replica.recovery import last_position, recover
+from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import advice
 from matchengine.replication.storage.halt_mark import remove_halt_mark
@@ -32,15 +34,20 @@ def recover_if_asked(files: NodeFiles, config: NodeConfig, machine: StateMachine
     except ValueError as error:
         raise files.peers.refusal(str(error)) from error
     _warn(files, forced, restored, config)
-    snapshot = recover(restored, forced, machine, files.snapshots)
-    _choose_this_history(files.data_dir)
+    sessions = sessions_in(machine)
+    snapshot = recover(restored, forced, machine, files.snapshots, sessions)
+    _choose_this_history(files.data_dir, sessions)
     files.finish_recovery(snapshot)
     logger.warning("recovery: done; the file is now %(path)s", {"path": files.peers.applied_path})
 
 
-def _choose_this_history(data_dir: DataDir) -> None:
+def _choose_this_history(data_dir: DataDir, sessions: SessionMachine | None) -> None:
     """The operator has decided for this node, so the members of another history must no longer keep it stopped."""
     try:
+        if sessions is not None and sessions.predecessors:
+            data_dir.keep_cluster_id(sessions.cluster_id, sessions.predecessors)
+            text = "recovery: cluster %(new)s succeeds cluster %(old)s, whose nodes it refuses"
+            logger.warning(text, {"new": sessions.cluster_id, "old": sessions.predecessors[-1]})
         data_dir.keep_lone_founder(is_lone=False)
         remove_halt_mark(data_dir)
     except OSError as error:

@@ -44,7 +44,7 @@ class ClusterIdentity:
     """Pins a client to one cluster: the cluster with this ``id``, or by default the first that responds.
 
     Clients that share this object use the same cluster.  ``matchengine cluster status`` shows the ``id``, which is
-    empty for a cluster below library level 4.
+    empty for a cluster below library level 4.  After a recovery from a lost majority, ``id`` becomes the successor's.
     """
 
     def __init__(self, id: str = "") -> None:  # noqa: A002 - as that of a node
@@ -55,6 +55,17 @@ class ClusterIdentity:
         self.has_answered = False
         #: When a cluster without an identity is asked again whether it has one, by the monotonic clock.
         self.ask_again_s = 0.0
+        self._predecessors_of: dict[str, tuple[str, ...]] = {}
+
+    @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The identities that the cluster had before its recoveries, oldest first, once a node has told them."""
+        return self._predecessors_of.get(self.id, ())
+
+    def note(self, status: StatusResponse) -> None:
+        """Remember the predecessors in a node's status; its cluster may be the client's, or may become it."""
+        if status.predecessors:
+            self._predecessors_of[status.cluster_id] = tuple(status.predecessors)
 
 
 class Channels:
@@ -156,8 +167,12 @@ class Channels:
             self._probe_later()
         with self._doubting_if_slow(address, timeout_s):
             status: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
-        self._check_name(address, status)
+        self._heard(address, status)
         return status
+
+    def _heard(self, address: str, status: StatusResponse) -> None:
+        self.cluster.note(status)
+        self._check_name(address, status)
 
     def _check_name(self, address: str, status: StatusResponse) -> None:
         """Look a host name up again if another node answers there; gRPC does that only when a connection fails.
@@ -187,7 +202,7 @@ class Channels:
                     return None
                 if not status.cluster_id:
                     break  # the node may have got an identity since that call began
-                self._check_name(address, status)
+                self._heard(address, status)
                 return status
         # Cancelled if the call ends for a reason of this caller's; another one takes over then.
         own: asyncio.Future[StatusResponse | None] = loop.create_future()

@@ -2,14 +2,16 @@
 
 Rules of this file.  A client learns the identity after its first answer and before it uses that answer, because a node
 that is starting may not know it yet.  From then on every call names the cluster, and nodes of others refuse it.  Such a
-node counts as one that is down, as long as any address answers for the client's own cluster.
+node counts as one that is down, as long as any address answers for the client's own cluster.  If none does, and a
+node answers for the successor that a recovery has made of that cluster, the client belongs to the successor for good.
 """
 
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from matchengine.errors import WrongClusterError
@@ -19,6 +21,8 @@ from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.version_window import is_supported
 from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
+
+logger = logging.getLogger(__name__)
 
 #: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
 _OTHERS_S: Final = 0.25
@@ -74,7 +78,7 @@ async def is_usable(address: str, status: StatusResponse, addresses: Sequence[st
     if channels.cluster.id in ("", status.cluster_id):
         return True
     await require_cluster([address, *addresses], channels)
-    return False
+    return channels.cluster.id == status.cluster_id
 
 
 async def confirm_cluster(address: str, addresses: Sequence[str], channels: Channels) -> bool:
@@ -93,24 +97,49 @@ async def confirm_cluster(address: str, addresses: Sequence[str], channels: Chan
 
 async def require_cluster(addresses: Sequence[str], channels: Channels) -> None:
     """Raise WrongClusterError if one of ``addresses`` answers for another cluster, and none for the client's."""
-    own, found = channels.cluster.id, await _statuses_at(addresses, channels)
+    found = await follow_successor(addresses, channels)
+    own = channels.cluster.id
     if own not in map(cluster_of, found.values()):
         for address, status in found.items():
             if (other := cluster_of(status)) is not None:
                 raise WrongClusterError(address, own, other)
 
 
-async def successor_of(addresses: Sequence[str], channels: Channels) -> str:
+async def replacement_of(addresses: Sequence[str], channels: Channels) -> str:
     """The identity of the cluster that has replaced the client's, as a restored one does; ``""`` if there is none.
 
     It answers at a majority of the addresses, and the client's cluster at none.  So a stranger at one of several
-    addresses is no successor, even while the client's cluster is down.
+    addresses is no replacement, even while the client's cluster is down.
     """
+    found = Counter(status.cluster_id for status in (await follow_successor(addresses, channels)).values())
     own = channels.cluster.id
-    found = Counter(status.cluster_id for status in (await _statuses_at(addresses, channels)).values())
     if not own or own in found:
         return ""
     return next((other for other, nodes in found.items() if 2 * nodes > len(set(addresses))), "")
+
+
+async def follow_successor(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
+    """Ask the nodes, and continue with the successor of the client's cluster if it is time; returns their statuses."""
+    cluster = channels.cluster
+    own = cluster.id
+    found = await _statuses_at(addresses, channels)
+    successor = _successor_in(found.values(), own)
+    # Another client with the same ClusterIdentity may have followed meanwhile.
+    if successor and cluster.id == own:
+        text = "cluster %(old)s was recovered from a lost majority; continuing with its successor %(new)s"
+        logger.warning(text, {"old": own, "new": successor})
+        cluster.id = successor
+    return found
+
+
+def _successor_in(statuses: Collection[StatusResponse], own: str) -> str:
+    """The one successor of the cluster ``own`` among these nodes; ``""`` if there is none, or ``own`` still runs.
+
+    A single node with a forgotten ``peers.json`` calls itself a successor too, beside a cluster that has lost nothing.
+    """
+    successors = {status.cluster_id for status in statuses if own in status.predecessors}
+    still_runs = any(status.cluster_id == own for status in statuses)
+    return successors.pop() if len(successors) == 1 and not still_runs else ""
 
 
 async def _statuses_at(

@@ -21,6 +21,7 @@ from matchengine.errors import (
     SessionClosedError,
     SessionExpiredError,
     SessionRefusedError,
+    SessionRolledBackError,
     UnknownOutcomeError,
 )
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
@@ -189,7 +190,7 @@ class CommandQueue(Generic[C, T]):
         Raises MovedError if a new stream is necessary, SessionExpiredError and SessionRefusedError if the session has
         ended.
         """
-        check_status(sequence, status)
+        self.check(sequence, status)
         if not self._written or sequence != self._queue[0].sequence:
             raise MovedError
         if part is not None and part.more:
@@ -201,6 +202,13 @@ class CommandQueue(Generic[C, T]):
         self.acknowledged = sequence
         self.progress += 1
         return Taken(self._queue.popleft().ticket, known, is_last=True)
+
+    def check(self, sequence: int, status: int) -> None:
+        """As :func:`check_status`, for the response to a command of this session."""
+        # All earlier commands were answered, and so committed.  Only a recovery can have taken one of them back.
+        if status == SessionStatus.SEQUENCE_GAP and sequence == self.acknowledged + 1:
+            raise rolled_back("the cluster lacks the last commands that it had acknowledged in this session:")
+        check_status(sequence, status)
 
     def _sliced(self, numbered: NumberedCommand[C, T], part: SliceBounds) -> Taken[T]:
         """The units of the slice that are known: older nodes repeat the answer from its beginning."""
@@ -229,7 +237,7 @@ def check_status(sequence: int, status: int) -> None:
 
 
 _OPEN_OUTCOME: Final = "whether its unacknowledged commands took effect is unknown"
-_ENDINGS: Final[dict[SessionStatus, tuple[type[MatchEngineError], str]]] = {
+_ENDINGS: Final[dict[SessionStatus, tuple[type[SessionExpiredError], str]]] = {
     SessionStatus.UNKNOWN_SESSION: (SessionExpiredError, f"the cluster no longer knows this session; {_OPEN_OUTCOME}"),
     SessionStatus.EXPIRED: (
         SessionExpiredError,
@@ -247,9 +255,18 @@ def ending_of(status: int) -> MatchEngineError:
     """The error for a status which says that the cluster no longer has the session."""
     kind, text = _ENDINGS[SessionStatus(status)]
     error = kind(text)
+    error.is_unexplained = status == SessionStatus.UNKNOWN_SESSION
     if isinstance(error, SessionClosedError):
         error.is_by_operator = status == SessionStatus.ENDED_BY_OPERATOR
     return error
+
+
+def rolled_back(finding: str) -> SessionRolledBackError:
+    """The error for a session of which a recovery has dropped commands, as ``finding`` shows."""
+    return SessionRolledBackError(
+        f"{finding} a recovery from a lost majority has rolled the session back. Read the state to see which "
+        "commands remain, and send the others again"
+    )
 
 
 def _refusal(sequence: int, status: int) -> MatchEngineError | MovedError:
@@ -275,7 +292,7 @@ class LoneCommand(Generic[C, T]):
 
     def answered(self, sequence: int, status: int) -> None:
         """Check an answer; raises MovedError if the command must be sent again, or the error that ended the session."""
-        check_status(sequence, status)
+        self._commands.check(sequence, status)
         self._commands.sent(self.sequence)
         if sequence != self.sequence:
             raise MovedError

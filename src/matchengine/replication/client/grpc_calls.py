@@ -20,6 +20,7 @@ from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.status_polls import MAX_PAUSE_S, first_status
 from matchengine.replication.client.version_window import is_too_old, too_old
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
+from matchengine.replication.contracts.levels import SESSION_RULES, SUCCESSION
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
@@ -117,7 +118,7 @@ class Calls:
             return await is_usable(address, status, self._addresses(), self.channels)
         # Behind NAT, a stranger may answer at a member's address.  That says nothing about the client's cluster.
         if self.channels.cluster.id:
-            return self.nodes.accept(address, status)
+            return await self.nodes.accept(address, status)
         return not self._given_clusters or status.cluster_id in self._given_clusters
 
     # --- calls to the leader ---------------------------------------------------------------
@@ -166,9 +167,9 @@ class Calls:
         return {address: status for address, status in found if status and self._is_own(status)}
 
     def _is_own(self, status: StatusResponse) -> bool:
-        """Whether a node belongs to the client's cluster, as far as that is known."""
+        """Whether a node belongs to the client's cluster or its successor, as far as that is known."""
         own = {self.channels.cluster.id} - {""} or self._given_clusters
-        return not own or status.cluster_id in own
+        return not own or not own.isdisjoint((status.cluster_id, *status.predecessors))
 
     # --- tasks -----------------------------------------------------------------------------
 
@@ -213,6 +214,8 @@ class SessionCalls(Calls):
         self._name = name
         #: Why the last attempt to open a session has failed, if the node has said it.
         self.open_failure = ""
+        #: The library level of the last leader that was found.
+        self._library_level = 0
         #: The id of a session that has to be closed before the next one is opened, or 0.
         self.replaced_id = 0
         #: The calls that open a session.  They outlive :meth:`cancel`, because only their answer has the id to close.
@@ -224,7 +227,20 @@ class SessionCalls(Calls):
         # A follower only names the leader, which every release can do.
         if is_leader(status) and is_too_old(status):
             raise too_old(address)
+        if is_leader(status):
+            self._library_level = status.active_levels.library
         return True
+
+    @property
+    def may_have_rolled_back(self) -> bool:
+        """Whether a recovery is the likely reason if the cluster knows nothing of a session that it has served.
+
+        From level 1 on, a cluster remembers why its recent sessions have ended.  From level 9 on, it also says whether
+        it was ever recovered.
+        """
+        if self._library_level >= SUCCESSION:
+            return bool(self.channels.cluster.predecessors)
+        return self._library_level >= SESSION_RULES
 
     def error_for(self, cause: BaseException) -> MatchEngineError:
         """See :meth:`Calls.error_for`.  The session ends, whatever has become of its commands."""

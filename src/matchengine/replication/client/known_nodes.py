@@ -20,7 +20,7 @@ from typing import Any, Final, TypeAlias
 import grpc
 
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster
+from matchengine.replication.client.cluster_check import adopt_identity, follow_successor, learn_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.distances import CallTimer, Distances
 from matchengine.replication.client.shared_reads import stub_on
@@ -166,8 +166,10 @@ class KnownNodes:
         for member in set(self.members()).difference(self.addresses):
             self._begin(self._probe, member)
 
-    def accept(self, address: str, status: StatusResponse) -> bool:
+    async def accept(self, address: str, status: StatusResponse) -> bool:
         """Whether the node with this status has the cluster's identity; if so, it may be asked from now on."""
+        if self.channels.cluster.id in status.predecessors:  # the survivor of a recovery that the client has not met
+            await follow_successor([address, *self.addresses, *self.members()], self.channels)
         is_own = bool(status.cluster_id) and status.cluster_id == self.channels.cluster.id
         if is_own:
             self._add(address)
@@ -289,7 +291,7 @@ class KnownNodes:
     async def _probe(self, address: str) -> None:
         """Find out whether a node is of the client's cluster, and has recovered if it had failed."""
         status = await self.channels.try_status(address)
-        if status is not None and (self.accept(address, status) or address in self.given):
+        if status is not None and (await self.accept(address, status) or address in self.given):
             if status.leader_address:
                 self._failed.discard(address)
         elif address in self._reserve:

@@ -27,11 +27,18 @@ from matchengine.errors import (
     SessionClosedError,
     SessionExpiredError,
     SessionRefusedError,
+    SessionRolledBackError,
     StoppedError,
     UnknownOutcomeError,
     WrongClusterError,
 )
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError, NumberedCommand
+from matchengine.replication.client.command_queue import (
+    CommandQueue,
+    LoneCommand,
+    MovedError,
+    NumberedCommand,
+    rolled_back,
+)
 from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
@@ -174,6 +181,8 @@ class ClientSession(Generic[C, A]):
         self.reports_gaps = False
         self._last_submitted: Ticket[A] | None = None
         self._gap: MatchEngineError | None = None
+        #: Whether the session was rolled back, and no caller has been told yet.
+        self._owes_news = False
         #: The owner's hook for the last step of opening.  It must enforce its own timeout, and no command is sent until
         #: it has succeeded.
         self.before_commands: Callable[[], Awaitable[None]] | None = None
@@ -390,6 +399,7 @@ class ClientSession(Generic[C, A]):
 
     def _begin_anew(self) -> None:
         self._failure = None
+        self._owes_news = False
         self._has_leader.clear()
         self.driver.commands = CommandQueue()
         self.driver.begin()
@@ -398,6 +408,9 @@ class ClientSession(Generic[C, A]):
         """If the session has ended, begin a new one where that is allowed, and otherwise raise the reason."""
         if self._failure is None:
             return
+        if self._owes_news:
+            self._owes_news = False
+            raise self._failure
         was_open = bool(self.streams)
         if not (self.is_self_renewing and was_open and _allows_renewal(self._failure)):
             raise self._failure
@@ -408,6 +421,7 @@ class ClientSession(Generic[C, A]):
     async def _until_connected(self) -> None:
         await self._has_leader.wait()
         if self._failure is not None:
+            self._owes_news = False
             raise self._failure
 
     def forgo(self, reason: MatchEngineError) -> None:
@@ -608,7 +622,12 @@ class ClientSession(Generic[C, A]):
 
     def session_over(self, error: MatchEngineError, tickets: list[Ticket[A]]) -> None:
         """Fail the unanswered commands in ``tickets`` with ``error``, because the session has ended."""
+        is_unknown = isinstance(error, SessionExpiredError) and error.is_unexplained
+        if is_unknown and self.acknowledged and self._calls.may_have_rolled_back:
+            error = rolled_back("the cluster knows nothing of this session, so unless it expired long ago,")
         self._failure = error
+        is_anyone_waiting = any(not ticket.future.done() for ticket in tickets)
+        self._owes_news = isinstance(error, SessionRolledBackError) and not is_anyone_waiting
         if self._last_submitted in tickets:
             self._gap = error
         if self._unary_call is not None:

@@ -272,8 +272,8 @@ class Backend(Protocol):
         """The identity of the cluster as the data directory has it, or ``""``."""
         ...
 
-    def keep_cluster_id(self, cluster_id: str) -> None:
-        """Write it there; blocks, and raises OSError."""
+    def keep_cluster_id(self, cluster_id: str, predecessors: tuple[str, ...]) -> None:
+        """Write it there, with the identities from before the cluster's recoveries; blocks, and raises OSError."""
         ...
 
     @property

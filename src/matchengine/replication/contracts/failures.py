@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -12,6 +12,8 @@ REASON_KEY: Final = "matchengine-reason"
 LEADER_KEY: Final = "matchengine-leader"
 #: In the metadata of a request: the identity of the cluster for which it is meant.
 CLUSTER_KEY: Final = "matchengine-cluster"
+#: In the metadata of a request: its sender decides by itself whether to continue with its cluster's successor.
+FOLLOWS_SUCCESSOR_KEY: Final = "matchengine-follows-successor"
 #: In the initial metadata of a session's stream: the node takes unary calls on it.
 CARRIES_CALLS_KEY: Final = "matchengine-carries-calls"
 
@@ -55,6 +57,17 @@ def read_leader(metadata: Iterable[tuple[str, str | bytes]] | None) -> str:
 def read_cluster(metadata: Iterable[tuple[str, str | bytes]] | None) -> str:
     """The cluster for which a request is meant, or ``""`` when it names none."""
     return _value(metadata, CLUSTER_KEY)
+
+
+def is_served_as_predecessor(
+    meant: str, metadata: Iterable[tuple[str, str | bytes]] | None, predecessors: Sequence[str]
+) -> bool:
+    """Whether a cluster with these ``predecessors`` serves a request for the other cluster ``meant``.
+
+    Clients before 0.11.0 know no successors, and have always continued through a recovery.  So they are served under
+    the old name.  All others are refused, and first make sure that the old cluster is gone.
+    """
+    return meant in predecessors and not _value(metadata, FOLLOWS_SUCCESSOR_KEY)
 
 
 def _value(metadata: Iterable[tuple[str, str | bytes]] | None, wanted: str) -> str:

@@ -27,10 +27,19 @@ class Keeper:
         """Whether the disk is so far behind that entries have to wait for a job, or memory would run out."""
         return False
 
-    def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
+    def open(
+        self,
+        data_dir: str,
+        node_id: str,
+        cluster_id: Callable[[], str],
+        *,
+        is_exact: bool = True,
+        predecessors: tuple[str, ...] = (),
+    ) -> None:
         """The node has locked its directory; raises StorageError, upon which it does not start.
 
-        ``cluster_id()`` is the identity that the directory has by then, on any thread; empty without one.
+        ``cluster_id()`` is the identity that the directory has by then, on any thread; empty without one.  The files
+        may still name one of its ``predecessors``, because a recovery changes the directory's identity first.
         ``is_exact`` is False if the backend may give a snapshot another index; see :meth:`resume`.
         """
 

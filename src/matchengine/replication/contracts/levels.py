@@ -43,8 +43,10 @@ MAJORITY_STATE: Final = 7
 SNAPSHOT_REPAIRS: Final = 7
 #: Idempotency keys have 256 MiB, of which every client has a share.
 KEY_SHARES: Final = 8
+#: A forced membership gets a new identity.
+SUCCESSION: Final = 9
 #: The highest library level that this version can execute.
-NEWEST_LIBRARY_LEVEL: Final = 8
+NEWEST_LIBRARY_LEVEL: Final = 9
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MAX_DIGITS: Final = 5

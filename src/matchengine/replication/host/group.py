@@ -429,6 +429,13 @@ class Group:
         return self.feature_levels.cluster_id or (self.backend.cluster_id if self.has_opened else "")
 
     @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The identities that the node's cluster had before its recoveries, oldest first."""
+        if isinstance(self.machine, SessionMachine) and self.machine.cluster_id:
+            return self.machine.predecessors
+        return self.backend.data_dir.predecessors if self.has_opened else ()
+
+    @property
     def round_trips_s(self) -> Mapping[ServerId, float]:
         """The recent round trip from this node to each other member that answers."""
         return self.probes.round_trips_s

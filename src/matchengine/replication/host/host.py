@@ -140,7 +140,7 @@ class Host:
         # Behind HashiCorp's process, which ends TLS and has one connection for all clients, the socket is private.
         is_forwarded = address.startswith("unix:")
         self._server = self._make_server(is_forwarded=is_forwarded)
-        other_clusters = OtherClusters(config.id, lambda: group.cluster_id, lambda: group.lone_founder.is_lone)
+        other_clusters = OtherClusters(config.id, group, lambda: group.lone_founder.is_lone)
         self._server.add_generic_rpc_handlers((other_clusters,))
         identify = None if tls is None else forwarded_caller if is_forwarded else caller
         observe = None if group.measurements is None else group.measurements.calls.observe

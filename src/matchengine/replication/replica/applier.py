@@ -551,7 +551,7 @@ class Applier:
 
     def _start_counting(self) -> None:
         self._entries_since_snapshot = self._bytes_since_snapshot = 0
-        self._is_due_reported = False
+        self._is_due_reported: bool = False
 
 
 def _with_gaps(entries: tuple[Entry, ...], commands: list[Entry], results: Iterable[bytes]) -> Iterable[bytes]:

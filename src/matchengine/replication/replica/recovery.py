@@ -15,6 +15,7 @@ from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, SnapshotMeta, Term
 from matchengine.replication.replica.applier import freeze
+from matchengine.replication.sessions import SessionMachine
 
 _BATCH: Final = 1024
 #: The snapshot records the forced configuration at this index, where a new cluster has its first configuration.
@@ -31,12 +32,17 @@ def last_position(restored: Restored) -> tuple[Index, Term]:
 
 
 def recover(
-    restored: Restored, configuration: Configuration, machine: StateMachine, snapshots: SnapshotStore
+    restored: Restored,
+    configuration: Configuration,
+    machine: StateMachine,
+    snapshots: SnapshotStore,
+    sessions: SessionMachine | None = None,
 ) -> SnapshotMeta:
     """Apply all entries of ``restored``, and write a snapshot that has ``configuration`` as the committed one.
 
     The caller then drops the log; after a crash before that, the call is safe to repeat.  ``machine`` must be new, and
-    ends up with the snapshot's state.  Raises ValueError if there is nothing to recover.
+    ends up with the snapshot's state.  Raises ValueError if there is nothing to recover.  ``sessions`` is the session
+    machine inside ``machine``, if it has one, and gets the identity of the new history.
     """
     index, term = last_position(restored)
     if index == 0:
@@ -49,6 +55,8 @@ def recover(
     for commands in _batches(e for e in restored.entries if e.index > start and e.type is EntryType.COMMAND):
         machine.apply(commands)
         run_now(keeper.passed(commands[-1].index))
+    if sessions is not None:
+        sessions.become_successor(index, configuration)
     return freeze(machine, snapshots, SnapshotMeta(index, term, configuration, _CONFIGURATION_INDEX), start)()
 
 

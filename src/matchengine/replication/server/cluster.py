@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
+from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.admission.memory_limit import resident_bytes
 from matchengine.replication.auth.directory import current
+from matchengine.replication.contracts.failures import is_served_as_predecessor, read_cluster
 from matchengine.replication.contracts.levels import MAX_LEVEL, Levels
 from matchengine.replication.contracts.state_machine import Hashable, begin_state_hash
 from matchengine.replication.host.member_classes import announced_classes
@@ -75,9 +77,18 @@ class ClusterService(ClusterServicer):
         self._node = node
         self._backups = Backups(node)
 
-    @unary
-    async def Status(self, request: cluster_pb2.StatusRequest) -> cluster_pb2.StatusResponse:
+    async def Status(self, request: cluster_pb2.StatusRequest, context: CallContext) -> cluster_pb2.StatusResponse:
         """This node's status; the state hash is that at ``applied_index``."""
+        status = await self._status(request, context)
+        if status.predecessors:
+            metadata = context.invocation_metadata()
+            meant = read_cluster(metadata)
+            if is_served_as_predecessor(meant, metadata, status.predecessors):
+                status.cluster_id = meant
+        return status
+
+    @unary
+    async def _status(self, request: cluster_pb2.StatusRequest) -> cluster_pb2.StatusResponse:
         applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
         status = await self._node.status()
         levels, offset_ns = self._node.feature_levels, self._node.group.clock.offset_ns
@@ -125,6 +136,7 @@ class ClusterService(ClusterServicer):
             awaited_voters=self._node.group.recalling.awaited,
             applied_terms=[cluster_pb2.LogPosition(term=term, index=index) for term, index in applied_terms.positions],
             log_fault=status.log_fault,
+            predecessors=self._node.group.predecessors,
         )
 
     @unary

@@ -16,6 +16,7 @@ from matchengine.replication.admission.carried_call import CarriedCall, Carrier
 from matchengine.replication.admission.guard import Guard
 from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.auth.method_roles import READS
+from matchengine.replication.contracts.failures import is_served_as_predecessor
 from matchengine.replication.contracts.reads import MAX_MESSAGE_BYTES, MAX_READS
 from matchengine.replication.ingress.read_stream import ReadStream
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, OtherClusterError, UnsupportedError
@@ -88,7 +89,7 @@ class _Transport:
         if data is grpc.aio.EOF:
             return ()
         request, node = _parse(data), self._node
-        _require_cluster(node, request.cluster_id)
+        _require_cluster(node, request.cluster_id, self._carrier)
         if client := CLIENT.get():
             self._wait_s = node.admission.calls.pace(client, 1 + (len(request.reads) - 1) * _FURTHER_READ)
         return request.reads
@@ -136,8 +137,9 @@ async def _call_method(guard: Guard, carrier: Carrier, read: ReadCall) -> ReadRe
     return ReadResult(id=read.id, response=handler.response_serializer(response))
 
 
-def _require_cluster(node: RaftNode, cluster_id: str) -> None:
-    if cluster_id not in ("", node.cluster_id):
+def _require_cluster(node: RaftNode, cluster_id: str, carrier: Carrier) -> None:
+    is_own = cluster_id in ("", node.cluster_id)
+    if not is_own and not is_served_as_predecessor(cluster_id, carrier.metadata, node.group.predecessors):
         raise OtherClusterError(not_of_cluster(node.config.id, node.cluster_id, cluster_id))
 
 

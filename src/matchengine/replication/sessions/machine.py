@@ -25,6 +25,7 @@ from matchengine.replication.contracts.levels import (
     REQUEST_TABLES,
     SESSION_RULES,
     SNAPSHOT_REPAIRS,
+    SUCCESSION,
     TIME_REPAIR,
     Levels,
     newest_levels,
@@ -46,7 +47,7 @@ from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.machines.command_steps import steps_for
 from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT, REFUSAL, codec_if_typed
 from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
-from matchengine.replication.raft.types import Entry
+from matchengine.replication.raft.types import Configuration, Entry
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
 from matchengine.replication.sessions.costs import CommandCosts
 from matchengine.replication.sessions.deadlines import TIMED, split_deadline
@@ -74,6 +75,7 @@ from matchengine.replication.sessions.keyed import (
     KeptAnswer,
     split_key,
 )
+from matchengine.replication.sessions.lineage import Lineage, identity_text
 from matchengine.replication.sessions.request_table import (
     TABLED,
     RequestTable,
@@ -147,7 +149,7 @@ class SessionMachine:
         #: The answers of the commands executed so far in the latest entry, in the form that replicas compare to detect
         #: divergence.
         self.results: list[Answer] = []
-        self._identity = 0
+        self._lineage = Lineage()
         #: Called when an entry or a snapshot sets the cluster's identity, on the thread that applies or restores it.
         self.on_identity: Callable[[], object] = lambda: None
 
@@ -179,7 +181,12 @@ class SessionMachine:
     @property
     def cluster_id(self) -> str:
         """The identity of the cluster, as users see it; empty below library level 4."""
-        return f"{self._identity:016x}" if self._identity else ""
+        return identity_text(self._lineage.identity)
+
+    @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The identities that the cluster had before its recoveries, oldest first."""
+        return tuple(map(identity_text, self._lineage.predecessors))
 
     def has_idle_sessions(self, idle_ns: int, now_ns: int) -> bool:
         """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``; for expiry at library level 0."""
@@ -338,7 +345,7 @@ class SessionMachine:
 
     def snapshot_around(self, inner: Iterator[bytes]) -> Iterator[bytes]:
         """Like :meth:`snapshot`, but with the given chunks in place of the inner machine's."""
-        return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, inner)
+        return snapshot_chunks(self._table, self._first_answers, self.levels, self._lineage, inner)
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
@@ -358,7 +365,7 @@ class SessionMachine:
         self._table = table
         self._first_answers = first_answers
         self.levels = levels
-        self._identify(reader.identity)
+        self._identify(reader.lineage)
 
     def _restore_inner(self, chunks: Iterable[bytes], levels: Levels) -> None:
         IS_CHECKED_SNAPSHOT.set(levels.library >= EXACT_MACHINES)  # set only in this call's copy of the context
@@ -369,8 +376,16 @@ class SessionMachine:
 
         Like :meth:`end_sessions`, this prepares a restored backup and does not go through the log.
         """
-        self._identity = 0
+        self._lineage = Lineage()
         self._put_in_force(Levels(CLUSTER_IDENTITY, 0), index, identity)
+
+    def become_successor(self, index: int, members: Configuration) -> None:
+        """Give this state the identity of a recovery that forces ``members`` after the entry ``index``.
+
+        Below library level 9, the identity stays.  Like :meth:`renew_identity`, this does not go through the log.
+        """
+        if self.levels.library >= SUCCESSION and self._lineage.identity:
+            self._identify(self._lineage.successor(index, members))
 
     def end_sessions(self, index: int) -> int:
         """Close all sessions as of the entry with this index; returns how many.
@@ -442,12 +457,12 @@ class SessionMachine:
             self._table = bounded
         self.levels = self.levels.joined(levels)
         self._table.limits = self._first_answers.limits = self._limits_at(self.levels.library)
-        if self.levels.library >= CLUSTER_IDENTITY and not self._identity:
-            self._identify(identity)
+        if self.levels.library >= CLUSTER_IDENTITY and not self._lineage.identity:
+            self._identify(Lineage(identity))
 
-    def _identify(self, identity: int) -> None:
-        self._identity = identity
-        if identity:
+    def _identify(self, lineage: Lineage) -> None:
+        self._lineage = lineage
+        if lineage.identity:
             self.on_identity()
 
     def _require_executable(self, levels: Levels, what: str) -> None:

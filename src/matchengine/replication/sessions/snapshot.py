@@ -10,10 +10,11 @@ from typing import Final, TypeAlias, TypeVar
 
 import msgspec
 
-from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, Levels
+from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, SUCCESSION, Levels
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
 from matchengine.replication.sessions.envelopes import ANSWER, LEVELS, MAX_SESSION_ID
 from matchengine.replication.sessions.keyed import FirstAnswer, FirstAnswers, KeptAnswer, SharedAnswer
+from matchengine.replication.sessions.lineage import Lineage
 from matchengine.replication.sessions.table import LAST_STAMP, Session, SessionTable
 from matchengine.util.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.util.chunk_reader import ChunkReader
@@ -29,6 +30,8 @@ _FRAME_END: Final = 4
 _FRAME_ENDING: Final = 5
 _FRAME_FIRST_ANSWER: Final = 6
 _FRAME_SHARED_ANSWER: Final = 7
+#: Only after a recovery, from library level 9 on.
+_FRAME_LINEAGE: Final = 8
 _MAX_FRAME: Final = 64 * 1024 * 1024
 #: At feature level 0.0, snapshots keep the format from before feature levels, so that older versions can read them.
 _MAGIC: Final = b"MESS\x01"
@@ -60,14 +63,16 @@ class _BoundedRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def snapshot_chunks(
-    table: SessionTable, first_answers: FirstAnswers, levels: Levels, identity: int, inner: Iterator[bytes]
+    table: SessionTable, first_answers: FirstAnswers, levels: Levels, lineage: Lineage, inner: Iterator[bytes]
 ) -> Iterator[bytes]:
     """The chunks of a snapshot of ``table`` and ``first_answers`` as they are now, and of the inner machine."""
     head = _head(table.now, levels)
     if levels.library >= CLUSTER_IDENTITY:
-        head += _U64.pack(identity)
+        head += _U64.pack(lineage.identity)
     if levels.library >= KEYED_COMMANDS:
         head += _U64.pack(first_answers.forgotten_ns)
+    if lineage.predecessors:
+        head += _frame(_FRAME_LINEAGE, msgspec.msgpack.encode(lineage))
     endings = list(table.endings.values()) if isinstance(table, BoundedTable) else []
     return _frames(head, endings, list(_frozen_sessions(table)), list(first_answers.in_order), inner)
 
@@ -78,10 +83,10 @@ class SessionSnapshotReader:
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self._reader = ChunkReader(chunks, "snapshot")
         self._now, self.levels = _read_head(self._reader)
-        #: The cluster's identity; 0 if it has none.
-        self.identity = 0
+        #: The cluster's identity, and after :meth:`read_into` also its predecessors.
+        self.lineage = Lineage()
         if self.levels.library >= CLUSTER_IDENTITY:
-            (self.identity,) = _U64.unpack(self._reader.take(_U64.size))
+            self.lineage = Lineage(*_U64.unpack(self._reader.take(_U64.size)))
 
     @contextmanager
     def read_into(self, table: SessionTable, first_answers: FirstAnswers) -> Generator[Iterator[bytes]]:
@@ -93,7 +98,11 @@ class SessionSnapshotReader:
         has_keys = self.levels.library >= KEYED_COMMANDS
         if has_keys:
             (first_answers.forgotten_ns,) = _U64.unpack(self._reader.take(_U64.size))
-        kind, body = _read_sessions(self._reader, table)
+        kind, body = _next_frame(self._reader)
+        if kind == _FRAME_LINEAGE and self.levels.library >= SUCCESSION:
+            self.lineage = _read_lineage(body, self.lineage.identity)
+            kind, body = _next_frame(self._reader)
+        kind, body = _read_sessions(self._reader, table, kind, body)
         while has_keys and kind in (_FRAME_FIRST_ANSWER, _FRAME_SHARED_ANSWER):
             _read_kept_answer(kind, body, first_answers)
             kind, body = _next_frame(self._reader)
@@ -188,9 +197,16 @@ def _next_frame(reader: ChunkReader) -> tuple[int, bytes]:
     return kind, reader.take(length)
 
 
-def _read_sessions(reader: ChunkReader, table: SessionTable) -> tuple[int, bytes]:
-    """Fill the table; returns the first frame after its endings, sessions and answers."""
-    kind, body = _next_frame(reader)
+def _read_lineage(body: bytes, identity: int) -> Lineage:
+    lineage = _decoded(body, Lineage)
+    are_identities = all(0 < each < 2**64 for each in (*lineage.predecessors, lineage.forked_from))
+    if lineage.identity != identity or not are_identities:
+        raise ValueError("snapshot: the cluster's earlier identities are out of bounds, or those of another cluster")
+    return lineage
+
+
+def _read_sessions(reader: ChunkReader, table: SessionTable, kind: int, body: bytes) -> tuple[int, bytes]:
+    """Fill the table, beginning with the given frame; returns the first frame after endings, sessions and answers."""
     while kind == _FRAME_ENDING and isinstance(table, BoundedTable):
         _read_ending(body, table)
         kind, body = _next_frame(reader)

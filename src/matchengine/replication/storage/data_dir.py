@@ -45,6 +45,7 @@ class _NodeFile(msgspec.Struct, omit_defaults=True):
     node_id: str
     complete: bool | None = None
     cluster_id: str = ""
+    predecessors: tuple[str, ...] = ()
     lone_founder: bool = False
 
 
@@ -142,9 +143,14 @@ class DataDir:
         """The identity of the node's cluster; empty until :meth:`keep_cluster_id` has stored it."""
         return self._owner.cluster_id
 
-    def keep_cluster_id(self, cluster_id: str) -> None:
+    @property
+    def predecessors(self) -> tuple[str, ...]:
+        """The identities that the node's cluster had before its recoveries."""
+        return self._owner.predecessors
+
+    def keep_cluster_id(self, cluster_id: str, predecessors: tuple[str, ...] = ()) -> None:
         """Store the identity of the node's cluster in node.json.  Thread-safe; raises OSError."""
-        self._change(cluster_id=cluster_id)
+        self._change(cluster_id=cluster_id, predecessors=predecessors)
 
     @property
     def is_lone_founder(self) -> bool:

@@ -8,11 +8,18 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, cast
+from typing import Any, Final, Protocol, cast
 
 import grpc
 
-from matchengine.replication.contracts.failures import CLUSTER_KEY, FailureReason, failure_metadata, read_cluster
+from matchengine.replication.contracts.failures import (
+    CLUSTER_KEY,
+    FOLLOWS_SUCCESSOR_KEY,
+    FailureReason,
+    failure_metadata,
+    is_served_as_predecessor,
+    read_cluster,
+)
 from matchengine.util import real_time
 
 #: This method is always served, because callers use it to find out which cluster a node belongs to.
@@ -20,6 +27,7 @@ _STATUS: Final = "/matchengine.v1.Cluster/Status"
 #: The services through which a new node joins a cluster and learns the cluster's id.
 _RAFT: Final = "/RaftTransport/"
 _JOINING: Final = (_RAFT, "/RaftAdmin/")
+_FOLLOWS_SUCCESSOR: Final = (FOLLOWS_SUCCESSOR_KEY, "1")
 
 
 def for_cluster(channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> grpc.aio.Channel:
@@ -40,8 +48,10 @@ class _NamingChannel:
         return partial(self._call, make(*arguments, **options))
 
     def _call(self, method: Callable[..., Any], *arguments: Any, metadata: Any = None, **options: Any) -> Any:
+        # Also without an identity, because the messages of a stream of reads may name one later.
+        metadata = (*(metadata or ()), _FOLLOWS_SUCCESSOR)
         if cluster_id := self._cluster_id():
-            metadata = (*(metadata or ()), (CLUSTER_KEY, cluster_id))
+            metadata = (*metadata, (CLUSTER_KEY, cluster_id))
         if options.get("timeout") is not None:
             # gRPC adds the timeout to time.time(), which a test may have patched, and compares that with the real time.
             options["timeout"] += -time.time() + real_time.time_ns() / 1e9
@@ -52,25 +62,40 @@ class _NamingChannel:
         return getattr(self._channel, name)
 
 
+class Identified(Protocol):
+    """A node that knows the identity of its cluster, or ``""``, and those from before its recoveries."""
+
+    @property
+    def cluster_id(self) -> str: ...
+
+    @property
+    def predecessors(self) -> tuple[str, ...]: ...
+
+
 class OtherClusters(grpc.GenericRpcHandler):
-    """Refuses calls meant for a cluster other than ``cluster_id()``; must be added before all services.
+    """Refuses calls meant for a cluster other than that of ``node``; must be added before all services.
 
     The exceptions are Status, and the services for joining while this node has no cluster id.  While
     ``is_lone_founder()``, Raft's calls go on to the backend, which refuses them too, but learns who has sent them.
     """
 
-    def __init__(self, node_id: str, cluster_id: Callable[[], str], is_lone_founder: Callable[[], bool]) -> None:
+    def __init__(self, node_id: str, node: Identified, is_lone_founder: Callable[[], bool]) -> None:
         self._node_id = node_id
+        self._node = node
         self._is_lone_founder = is_lone_founder
-        self._cluster_id = cluster_id
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
         """A handler that refuses the call, or None to leave the call to the services."""
-        method, own = handler_call_details.method, self._cluster_id()
-        meant = read_cluster(handler_call_details.invocation_metadata)
+        method, own = handler_call_details.method, self._node.cluster_id
+        metadata = handler_call_details.invocation_metadata
+        meant = read_cluster(metadata)
         if meant in ("", own) or method == _STATUS or (not own and method.startswith(_JOINING)):
             return None
-        if method.startswith(_RAFT) and self._is_lone_founder():
+        if method.startswith(_RAFT):
+            is_let_through = self._is_lone_founder()
+        else:
+            is_let_through = is_served_as_predecessor(meant, metadata, self._node.predecessors)
+        if is_let_through:
             return None
         return grpc.stream_stream_rpc_method_handler(partial(_refuse, not_of_cluster(self._node_id, own, meant)))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from typing import Final
 
-from matchengine.errors import MatchEngineError, SessionExpiredError
+from matchengine.errors import MatchEngineError, SessionExpiredError, SessionRolledBackError
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, decode_answer
@@ -28,13 +28,15 @@ _MAX_WAIT_US: Final = round(MAX_WAIT_S * SECOND) + max(LATE_TURN_US)
 
 
 class LivingSessions(Checker):
-    """A session that its client has used lately does not expire."""
+    """A session that its client has used lately does not expire, and none is rolled back."""
 
     name = "living sessions"
 
     def over(self, client: SimulatedClient, error: MatchEngineError) -> None:
         """See :class:`Checker`."""
         context = self.context
+        if isinstance(error, SessionRolledBackError):
+            self.broken(f"a session of {client.id} was rolled back, although no membership was forced")
         if type(error) is not SessionExpiredError or any(context.counts[kind] for kind in _CLOCKS):
             return
         silent_us = context.timeline.now - client.used_at

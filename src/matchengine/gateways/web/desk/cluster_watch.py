@@ -16,7 +16,7 @@ from matchengine.errors import NodeTooOldError, WrongClusterError
 from matchengine.gateways.web.server.connection import Backlog, WebConnection, text_frames
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.cluster_check import learn_cluster, successor_of
+from matchengine.replication.client.cluster_check import learn_cluster, replacement_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
 from matchengine.replication.client.version_window import require_supported
@@ -88,7 +88,7 @@ class ClusterWatch:
         """The identity of the cluster that replaces the gateway's, as soon as there is one."""
         while True:
             await asyncio.sleep(_PAUSE_S)
-            if successor := await successor_of(self._addresses, self._channels):
+            if successor := await replacement_of(self._addresses, self._channels):
                 self._leaders.clear()
                 return successor
 

@@ -10,6 +10,7 @@ import contextlib
 import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -165,7 +166,8 @@ class HashicorpBackend:
         self._kept.callback(keeper.close)
         try:
             path = str(self._data_dir.path)
-            await shield(asyncio.to_thread(keeper.open, path, config.id, lambda: self.cluster_id, is_exact=False))
+            open_keeper = partial(keeper.open, is_exact=False, predecessors=self._data_dir.predecessors)
+            await shield(asyncio.to_thread(open_keeper, path, config.id, lambda: self.cluster_id))
             await shield(asyncio.to_thread(require_fitting_classes, files, self._machine))
             await shield(asyncio.to_thread(prepare_replay, files, self._machine))
             await shield(asyncio.to_thread(recover_if_asked, files, config, self._machine))
@@ -286,9 +288,9 @@ class HashicorpBackend:
         """See :class:`matchengine.replication.contracts.backend.Backend`."""
         return self._data_dir.cluster_id
 
-    def keep_cluster_id(self, cluster_id: str) -> None:
+    def keep_cluster_id(self, cluster_id: str, predecessors: tuple[str, ...]) -> None:
         """See :class:`matchengine.replication.contracts.backend.Backend`."""
-        self._data_dir.keep_cluster_id(cluster_id)
+        self._data_dir.keep_cluster_id(cluster_id, predecessors)
 
     @property
     def service_address(self) -> str:

@@ -101,7 +101,9 @@ class NativeBackend:
             raise
 
     def _restore(self) -> Restored:
-        keeper_of(self._machine).open(str(self._storage.data_dir.path), self._config.id, lambda: self.cluster_id)
+        keeper_of(self._machine).open(
+            str(self.data_dir.path), self._config.id, lambda: self.cluster_id, predecessors=self.data_dir.predecessors
+        )
         require_fitting_classes(self._storage, self._machine)
         prepare_replay(self._storage, self._machine)
         recover_if_asked(self._storage, self._config, self._machine)
@@ -200,9 +202,9 @@ class NativeBackend:
         """See :class:`matchengine.replication.contracts.backend.Backend`."""
         return self._storage.data_dir.cluster_id
 
-    def keep_cluster_id(self, cluster_id: str) -> None:
+    def keep_cluster_id(self, cluster_id: str, predecessors: tuple[str, ...]) -> None:
         """See :class:`matchengine.replication.contracts.backend.Backend`."""
-        self._storage.data_dir.keep_cluster_id(cluster_id)
+        self._storage.data_dir.keep_cluster_id(cluster_id, predecessors)
 
     @property
     def service_address(self) -> str:
