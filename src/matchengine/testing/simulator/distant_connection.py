@@ -28,7 +28,7 @@ class TimedCall(Protocol):
 class DistantConnection:
     """Only the oldest call is timed, from the last answer on.  When it is overdue, all calls fail."""
 
-    __slots__ = ("_answered_us", "_calls", "_free_at", "_timeout")
+    __slots__ = ("_answered_us", "_calls", "_timeout", "free_at")
 
     def __init__(self, silence_s: float) -> None:
         #: In the order in which they were made; those that have ended stay until they are the oldest.
@@ -36,13 +36,13 @@ class DistantConnection:
         self._timeout = LinkTimeout(silence_s)
         self._answered_us = 0
         #: When the last byte in the queue leaves, on the timeline.
-        self._free_at = 0
+        self.free_at = 0
 
     def add(self, call: TimedCall, now: int, transfer_us: int) -> int:
         """Queue a call that occupies the link for ``transfer_us``; returns the moment at which its last byte leaves."""
         self._calls.append(call)
-        self._free_at = max(now, self._free_at) + transfer_us
-        return self._free_at
+        self.free_at = max(now, self.free_at) + transfer_us
+        return self.free_at
 
     def answered(self, call: TimedCall, clock_us: int) -> None:
         """Note the answer to ``call``, before the call is settled."""
@@ -61,7 +61,7 @@ class DistantConnection:
 
     def abort(self) -> None:
         """Fail all calls, and empty the queue."""
-        self._free_at = 0
+        self.free_at = 0
         calls = self._calls
         self._calls = deque()
         for call in calls:

@@ -219,6 +219,13 @@ class SimulatedNetwork(Links):
         """Appends that leave from now on arrive at ``until`` at the earliest."""
         self._arrivals[source, target] = max(until, self._arrivals.get((source, target), 0))
 
+    @property
+    def queued_until(self) -> int:
+        """When the last request that waits for a link of a wide area leaves; it stays slow when the link gets fast."""
+        return max(
+            (each.free_at for caller in self._callers.values() for each in caller.connections.values()), default=0
+        )
+
     # --- peers -----------------------------------------------------------------------------
 
     def send(self, sender: SimulatedProcess, to: Server, request: Request, outcome: ReplyHandler) -> None:

@@ -182,6 +182,7 @@ class _Simulation:
             return f"{stuck[0]} applies nothing" if stuck else ""
 
         most_copied = 0
+        may_renew_backlog = True
         bound = timeline.now + patience_us
         while text := complaint(members := self._members()):
             # Commits may wait for a follower that gets its backlog one entry at a time.  That is slow, but not stuck.
@@ -189,7 +190,11 @@ class _Simulation:
             if copied > most_copied:
                 most_copied = copied
                 bound = timeline.now + patience_us
-            if timeline.now > bound:
+            elif timeline.now > bound and may_renew_backlog and members:
+                # Clients that have waited for the backlog send all their commands at once, which makes a second one.
+                may_renew_backlog = False
+                backlog_end = max(process.core.log.last_index for process in members)
+            elif timeline.now > bound:
                 world.fail(PROGRESS, f"{text} on slow links, for {patience_us // SECOND} s")
                 return
             timeline.step()
@@ -198,7 +203,7 @@ class _Simulation:
         """Check that new commands are answered, and that all members agree."""
         world = self._world
         self._ended = world.timeline.now
-        bound = self._ended + RECOVERY_US
+        bound = max(self._ended, world.network.queued_until) + RECOVERY_US
         wanted = {client: client.answered + 3 for client in world.clients}
 
         def all_have_answers() -> bool:
