@@ -52,6 +52,9 @@ class _StreamedFiles:
     def exists(self, path: Path) -> bool:
         return False
 
+    def is_same_file(self, handle: int, path: Path) -> bool:
+        return False
+
     def lock(self, handle: int) -> bool:
         return True
 
