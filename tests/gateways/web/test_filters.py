@@ -200,8 +200,10 @@ async def test_the_minimum_of_a_market_order_is_at_the_average_price_or_the_midd
         refused = await place(bot, SALE | {"quantity": "0.04"})
         assert (refused["msg"], refused["detail"]) == (
             "Filter failure: NOTIONAL",
-            "the notional 4 is not from 5 to 100000",
+            "the order value 4 is below the minimum of 5",
         )
+        refused = await place(bot, BID | {"price": 200, "quantity": 600})
+        assert refused["detail"] == "the order value 120,000 is above the maximum of 100,000"
         assert (await place(bot, SALE | {"quantity": "0.05"}))["status"] == "FILLED"
 
 

@@ -37,6 +37,17 @@ RUNS_INLINE_SCRIPTS = """() => {
   return "hasRun" in window;
 }"""
 
+#: The choices that are wider than their closed menu.
+CUT_OFF = """(menu) => [...menu.options].map((option) => option.text).filter((text) => {
+  const probe = menu.cloneNode();
+  probe.append(new Option(text));
+  probe.style.width = "max-content";
+  menu.after(probe);
+  const needed = probe.offsetWidth;
+  probe.remove();
+  return needed > menu.offsetWidth;
+})"""
+
 
 async def place(page, quantity, price):
     """Buy, with the keyboard alone."""
@@ -82,6 +93,9 @@ async def buy_on_a_phone(trader):
     await has(trader, "#available", "1,000.00 USDT")
     button = await trader.locator("#send").bounding_box()
     assert await trader.evaluate("scrollY") + button["y"] + button["height"] < PHONE["height"]
+    for size in (DESK | {"width": 1440}, PHONE):
+        await trader.set_viewport_size(size)
+        assert await trader.get_by_label("Time in force").evaluate(CUT_OFF) == [], size
     await place(trader, "0.00012", "60000.005")
     await has(trader, "#order-form", "Not placed: price 60000.005 is not a multiple of the tick 0.01.")
     await place(trader, ",00012", "60,000")

@@ -219,10 +219,17 @@ def _outside(name: str, value: str | Decimal, low: str | Decimal, high: str | De
     if not value:
         return
     number = Decimal(value)
-    if not Decimal(low) <= number <= Decimal(high):
-        yield f"{name} {short(number)} is not from {short(low)} to {short(high)}"
+    if number < Decimal(low):
+        yield f"{name} {_grouped(number)} is below the minimum of {_grouped(low)}"
+    elif number > Decimal(high):
+        yield f"{name} {_grouped(number)} is above the maximum of {_grouped(high)}"
     elif step and Decimal(step) and EXACT.remainder(number, Decimal(step)):
         yield f"{name} {short(number)} is not a multiple of {short(step)}"
+
+
+def _grouped(value: str | Decimal) -> str:
+    """A number with separators of thousands."""
+    return f"{Decimal(short(value)):,f}"
 
 
 def _check_prices(row: Row, proposal: Proposal) -> Iterator[str]:
@@ -295,7 +302,7 @@ def _check_notional(row: Row, proposal: Proposal) -> Iterator[str]:
         has_limit = order.ord_type in WITH_PRICE
         low = row["minNotional"] if has_limit or row["applyMinToMarket"] else ZERO
         high = row["maxNotional"] if has_limit or row["applyMaxToMarket"] else "Infinity"
-        yield from _outside("the notional", notional, low, high)
+        yield from _outside("the order value", notional, low, high)
         if row[_AS_BINANCE]:
             yield from _check_other_notionals(order, low, high)
 

@@ -15,9 +15,9 @@ const TIMES = {
   GTX: "Post-only",
   DAY: "Day",
   GTD: "Till a date",
-  IOC: "Immediate (IOC)",
+  IOC: "Immediate",
   FOK: "Fill or kill",
-  OPG: "At the opening",
+  OPG: "At the open",
   CLS: "At the close",
 };
 
