@@ -63,6 +63,13 @@ func (r filesRequest) perform(kept *stores, in io.Reader, out io.Writer) error {
 		return raft.BootstrapCluster(config, kept.logs, kept.stable, kept.snapshots, addresses, r.Configuration)
 	case "read-log":
 		return writeEntries(out, kept.logs, max(first, r.First, 1), min(last, r.Last))
+	case "members":
+		members, err := latestMembers(kept, first, last)
+		if err != nil {
+			return err
+		}
+		_, err = out.Write(raft.EncodeConfiguration(members))
+		return err
 	case "finish-recovery":
 		// The operator has accepted the loss of whatever the node still owes.
 		return errors.Join(kept.logs.DeleteRange(max(first, 1), min(last, r.Last)), kept.stable.changeDebt(nil))
@@ -104,6 +111,29 @@ func writeEntries(out io.Writer, logs raft.LogStore, first, last uint64) error {
 		}
 	}
 	return nil
+}
+
+// latestMembers returns the last configuration in the log, or else that of the newest snapshot; none for a new node.
+func latestMembers(kept *stores, first, last uint64) (raft.Configuration, error) {
+	// The list has the newest first.  Opening a snapshot would read all of it for the checksum.
+	snapshots, err := kept.snapshots.List()
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	var newest raft.SnapshotMeta
+	if len(snapshots) > 0 {
+		newest = *snapshots[0]
+	}
+	for index := last; index >= max(first, newest.Index+1); index-- {
+		var entry raft.Log
+		if err := kept.logs.GetLog(index, &entry); err != nil {
+			return raft.Configuration{}, fmt.Errorf("entry %d cannot be read: %w", index, err)
+		}
+		if entry.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(entry.Data), nil
+		}
+	}
+	return newest.Configuration, nil
 }
 
 // withNewest uses the newest snapshot whose checksum holds, as Raft does at its start; nothing if there is no snapshot.

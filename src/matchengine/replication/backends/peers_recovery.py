@@ -19,15 +19,15 @@ from matchengine.replication.storage.halt_mark import remove_halt_mark
 logger = logging.getLogger(__name__)
 
 
-def recover_if_asked(files: NodeFiles, config: NodeConfig, machine: StateMachine) -> None:
-    """Replace the log by a snapshot with the members from ``peers.json``, if there is that file.
+def recover_if_asked(files: NodeFiles, config: NodeConfig, machine: StateMachine) -> bool:
+    """Replace the log by a snapshot with the members from ``peers.json``; returns whether there was that file.
 
     Raises RecoveryError, without any change, if the file is malformed or does not list this node with its address, or
     if there is no state to recover.
     """
     forced = files.peers.read()
     if forced is None:
-        return
+        return False
     restored = files.restore()
     try:
         _check(forced, restored, config)
@@ -39,6 +39,7 @@ def recover_if_asked(files: NodeFiles, config: NodeConfig, machine: StateMachine
     _choose_this_history(files.data_dir, sessions)
     files.finish_recovery(snapshot)
     logger.warning("recovery: done; the file is now %(path)s", {"path": files.peers.applied_path})
+    return True
 
 
 def _choose_this_history(data_dir: DataDir, sessions: SessionMachine | None) -> None:

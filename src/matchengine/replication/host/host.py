@@ -305,6 +305,11 @@ def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
     if server is None:
         return f"is not a member of the cluster in its log: {', '.join(each.id for each in configuration.servers)}"
     if server.address != config.address:
-        change = f"`matchengine member add {config.id} {config.address}` tells the others"
-        return f"announces {config.address}, but the others reach it at {server.address}: {change}"
+        return (
+            f"announces {config.address}, but the others reach it at {server.address}. "
+            "If its directory is a copy, stop this node now, because its clients reach the original's cluster; "
+            "`matchengine backup` and `matchengine restore` make a second cluster. "
+            f"Only if the node has moved, and will never run at {server.address} again, "
+            f"tell the others with `matchengine member add {config.id} {config.address}`"
+        )
     return ""

@@ -30,6 +30,7 @@ from matchengine.errors import (
     UnstorableStateError,
 )
 from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.backends.copies import refuse_copy
 from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
 from matchengine.replication.backends.hashicorp.bridge_control import (
@@ -165,6 +166,8 @@ class HashicorpBackend:
         keeper = keeper_of(self._machine)
         self._kept.callback(keeper.close)
         try:
+            members = await shield(asyncio.to_thread(files.members))
+            await refuse_copy(files, members, config, self._tls)
             path = str(self._data_dir.path)
             open_keeper = partial(keeper.open, is_exact=False, predecessors=self._data_dir.predecessors)
             await shield(asyncio.to_thread(open_keeper, path, config.id, lambda: self.cluster_id))

@@ -45,11 +45,16 @@ class RaftFiles:
 
     def state_if_empty(self) -> HardState | None:
         """See ``NodeFiles``."""
-        # A new node's first run of the binary is then the Raft process, whose silence is noticed.
-        if not any(raft_path(self.data_dir).glob("*")):
+        if self._is_new():
             return HardState(0, "")
         state = self._state()
         return HardState(state.term, state.voted_for) if state.is_empty else None
+
+    def members(self) -> Configuration:
+        """The latest configuration in the log or the newest snapshot, whether it is committed or not."""
+        if self._is_new():
+            return Configuration()
+        return decode_configuration(self._begin("members").finish())
 
     def bootstrap(self, first: Restored) -> None:
         """Write the first state of a new cluster; can be repeated after a crash that interrupted it."""
@@ -104,6 +109,10 @@ class RaftFiles:
         return _Sink(self._begin("write-snapshot", **msgspec.structs.asdict(meta)), meta)
 
     # --- operations ------------------------------------------------------------------------
+
+    def _is_new(self) -> bool:
+        # Does not ask the binary: a new node's first run of it is then the Raft process, whose silence is noticed.
+        return not any(raft_path(self.data_dir).glob("*"))
 
     def _state(self) -> _State:
         return frames.decode_json(self._begin("state").finish(), _State)

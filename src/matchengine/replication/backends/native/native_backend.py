@@ -16,6 +16,7 @@ import msgspec
 
 from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
+from matchengine.replication.backends.copies import refuse_copy
 from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.native.disk_thread import DiskThread
@@ -30,6 +31,7 @@ from matchengine.replication.contracts.backend import EngineStatus, Listener, Lo
 from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.debt import in_doubt
+from matchengine.replication.raft.membership import Membership
 from matchengine.replication.raft.messages import InstallSnapshot, Recalled, Request
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig
@@ -95,20 +97,24 @@ class NativeBackend:
         self._storage = await shield_opening(asyncio.to_thread(open_storage, directory, self._config.id))
         try:
             # A cancelled start ends when no thread uses the files any more.
-            self._build(await self._found(await shield(asyncio.to_thread(self._restore))))
+            stored = await shield(asyncio.to_thread(self._storage.restore))
+            await refuse_copy(self._storage, Membership(stored).latest, self._config, self._tls)
+            restored = await shield(asyncio.to_thread(self._restore, stored))
+            self._build(await self._found(restored))
         except BaseException:
             self._close_files()
             raise
 
-    def _restore(self) -> Restored:
+    def _restore(self, stored: Restored) -> Restored:
         keeper_of(self._machine).open(
             str(self.data_dir.path), self._config.id, lambda: self.cluster_id, predecessors=self.data_dir.predecessors
         )
         require_fitting_classes(self._storage, self._machine)
         prepare_replay(self._storage, self._machine)
-        recover_if_asked(self._storage, self._config, self._machine)
+        if recover_if_asked(self._storage, self._config, self._machine):
+            stored = self._storage.restore()
         self.applied_terms = AppliedTerms(read_applied(self.data_dir))
-        return msgspec.structs.replace(self._storage.restore(), applied=self.applied_terms.last)
+        return msgspec.structs.replace(stored, applied=self.applied_terms.last)
 
     def _close_files(self) -> None:
         try:
