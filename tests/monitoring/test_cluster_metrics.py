@@ -11,12 +11,13 @@ from prometheus_tools import samples
 from matchengine import ExchangeClient
 from matchengine.replication.backends.native import native_backend
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
+from matchengine.replication.contracts.backend import LogFigures
 from matchengine.replication.raft.messages import AppendEntries
 from matchengine.replication.raft.progress import Mode
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.status import PeerStatus
 from matchengine.replication.raft.types import Configuration, Entry, Server, Suffrage
-from matchengine.replication.server.metrics import MetricsPage, _failure_tolerance
+from matchengine.replication.server.metrics import MetricsPage, _failure_tolerance, _of_log, _of_peers
 from matchengine.replication.sessions.envelopes import open_envelope
 
 
@@ -70,6 +71,19 @@ async def test_failure_tolerance_counts_the_voters_that_answer(exchange):
         # All are silent for longer than the timeout of the profile, which a busy machine widens.
         peers = tuple(PeerStatus(name, 0, 0, Mode.PROBE, 0, 0, 0, 10_000, 0, name not in silent) for name in "bcd")
         assert _failure_tolerance(replace(alone, configuration=members, peers=peers)) == tolerance
+
+
+async def test_a_new_leader_gives_no_lag_for_a_follower_that_it_has_never_reached(exchange):
+    async with exchange() as node:
+        alone = await node.status()
+    followers = {"dead": (0, False), "empty": (0, True), "died later": (1, False)}
+    peers = tuple(
+        PeerStatus(name, match, 2, Mode.PROBE, 0, 0, 0, 0, 0, is_heard) for name, (match, is_heard) in followers.items()
+    )
+    log = LogFigures(rotations=0, removals=0, filled_in_ns=0, oldest_stamp_ns=0, lag_bytes=dict.fromkeys(followers, 9))
+    families = (*_of_peers(replace(alone, peers=peers), 0.01), *_of_log(log, peers))
+    named = [[sample.labels["peer"] for sample in each.samples] for each in families if "peer_lag" in each.name]
+    assert named == [["empty", "died later"]] * 2
 
 
 def test_a_message_that_only_tells_the_commit_index_is_not_timed_as_an_append():

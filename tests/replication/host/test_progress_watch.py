@@ -98,6 +98,11 @@ def test_each_stalled_follower_is_logged_until_it_moves(node):
     assert [*node.stalls.followers] == ["c"]
 
 
+def test_a_new_leader_does_not_say_that_a_dead_follower_lacks_the_whole_log(node):
+    dead = follower(0, mode=Mode.PROBE, is_heard=False)
+    assert node.run(30, peers=(dead,)) == ["follower b makes no progress: it has acknowledged nothing for 5 s"]
+
+
 def test_a_follower_is_only_slow_for_as_long_as_a_slow_link_needs_for_its_append(node):
     receiving = (follower(40, inflight_bytes=2**20),)
     (slow,) = node.run(17, peers=receiving)

@@ -34,6 +34,7 @@ _COMMITS_RESUMED: Final = "node %(node)s commits again"
 _NO_PROGRESS: Final = (
     "follower %(peer)s makes no progress: it has acknowledged nothing for %(seconds)d s, and lacks %(entries)d entries"
 )
+_NO_ANSWER: Final = "follower %(peer)s makes no progress: it has acknowledged nothing for %(seconds)d s"
 _SLOW_APPEND: Final = (
     "follower %(peer)s is slow: it has acknowledged nothing for %(seconds)d s, "
     "while %(bytes)d bytes of entries are on their way to it"
@@ -169,7 +170,9 @@ class ProgressWatch:
             self._follower_warnings[peer.id] = text
             if text != warned.get(peer.id):
                 sizes = {"entries": follower.missing_entries, "bytes": follower.sending_bytes}
-                logger.warning(text, {"peer": peer.id, "seconds": int(follower.seconds), **sizes})
+                # Of a follower that it has never reached, a leader does not know what it lacks.
+                template = text if peer.is_match_known else _NO_ANSWER
+                logger.warning(template, {"peer": peer.id, "seconds": int(follower.seconds), **sizes})
 
 
 def _stalled_follower(peer: PeerStatus, seconds: float, missing_entries: int) -> StalledFollower:

@@ -27,6 +27,11 @@ class PeerStatus(msgspec.Struct, frozen=True):
     #: Whether ``last_contact`` is at most the current election timeout.
     is_heard: bool
 
+    @property
+    def is_match_known(self) -> bool:
+        """Whether ``match`` says what the follower has.  For a new leader, that of a dead follower stays 0."""
+        return self.match > 0 or self.is_heard
+
 
 class ServerStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The status of one server, as every backend reports it.

@@ -23,6 +23,7 @@ from prometheus_client.process_collector import ProcessCollector
 from matchengine.errors import MatchEngineError
 from matchengine.replication.auth.directory import current
 from matchengine.replication.raft.progress import Mode
+from matchengine.replication.raft.status import PeerStatus
 from matchengine.replication.raft.types import Role
 from matchengine.util import system
 from matchengine.util.metric_families import counters, durations, family, page_of
@@ -146,7 +147,7 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     if status.syncs is not None:
         yield durations("sync_seconds", "How long a sync of the log took.", status.syncs)
     if status.log is not None:
-        yield from _of_log(status.log)
+        yield from _of_log(status.log, status.peers)
         if status.role is Role.LEADER:
             text = "On the leader: how many more voters may fail."
             yield family("failure_tolerance", text, _failure_tolerance(status))
@@ -186,7 +187,7 @@ def _failure_tolerance(status: EngineStatus) -> int:
     return len({status.id, *heard}.intersection(voters)) - (len(voters) // 2 + 1)
 
 
-def _of_log(log: LogFigures) -> Iterator[Metric]:
+def _of_log(log: LogFigures, peers: tuple[PeerStatus, ...]) -> Iterator[Metric]:
     # The stamp may come from the clock of another leader.
     age_ns = max(0, time.time_ns() - log.oldest_stamp_ns) if log.oldest_stamp_ns else 0
     text = (
@@ -197,8 +198,9 @@ def _of_log(log: LogFigures) -> Iterator[Metric]:
     yield family("segment_rotations_total", "Log segments that were started after a full one.", log.rotations)
     yield family("segment_removals_total", "Log segments that compaction has removed.", log.removals)
     yield family("segment_fill_seconds", "Time taken to fill the last full log segment.", log.filled_in_ns / 1e9)
-    text = "On the leader: size of the entries that a follower is missing, if they are still in the log."
-    yield family("peer_lag_bytes", text, log.lag_bytes, "peer")
+    lags = {peer.id: log.lag_bytes[peer.id] for peer in peers if peer.is_match_known}
+    text = "On the leader: size of the entries in its log that a follower is missing; absent while that is unknown."
+    yield family("peer_lag_bytes", text, lags, "peer")
 
 
 def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
@@ -214,8 +216,8 @@ def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
 
 def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     """The leader's view of its followers; without values on the others."""
-    lags = {peer.id: status.last_index - peer.match for peer in status.peers}
-    text = "On the leader: entries that a follower is missing; all entries until it responds."
+    lags = {peer.id: status.last_index - peer.match for peer in status.peers if peer.is_match_known}
+    text = "On the leader: entries that a follower is missing; absent while that is unknown."
     yield family("peer_lag_entries", text, lags, "peer")
     ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
     yield family("peer_contact_seconds", "On the leader: time since a follower's last response.", ages, "peer")
