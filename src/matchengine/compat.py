@@ -37,7 +37,7 @@ MOVED: Final = {
     "matchengine.chunk_reader": "matchengine.util.chunk_reader",
     "matchengine.cli.completion": "matchengine.cli.main",
     "matchengine.cli.leader_calls": "matchengine.replication.client.admin",
-    "matchengine.cli.member_troubles": "matchengine.cli.cluster",
+    "matchengine.cli.member_troubles": "matchengine.cli.cluster_advice",
     "matchengine.cli.quote": "matchengine.cli.book",
     "matchengine.cli.reload": "matchengine.cli.node",
     "matchengine.cli.settings": "matchengine.cli.node",

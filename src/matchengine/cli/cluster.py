@@ -1,4 +1,4 @@
-"""``matchengine cluster status``, with advice on nodes in trouble, ``init``, ``upgrade`` and ``accept-loss``."""
+"""``matchengine cluster status``, ``init``, ``upgrade`` and ``accept-loss``."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from cyclopts import App, Parameter
 from rich.table import Table
 
 from matchengine import compat
+from matchengine.cli.cluster_advice import troubles_of
+from matchengine.cli.cluster_verdict import quorum_line, verdict_of
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
-from matchengine.replication.auth.expiry import CertificateExpiry
-from matchengine.replication.auth.identity import AccessRole, Identity, node_name
 from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.founding import Founding
@@ -34,9 +34,7 @@ from matchengine.replication.client.member_status import (
 )
 from matchengine.replication.client.server_role import MemberRole
 from matchengine.replication.client.waiting import waiting
-from matchengine.replication.contracts.backend import SLOW_SYNC_US
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
 from matchengine.v1.exchange_pb2 import LifetimeLimit, TotalsRequest
@@ -84,9 +82,10 @@ def status(
     journal is complete, what is slow or stands still, and each lifetime limit of which 80 % is used. With `--json`, the
     command prints one object per line.
 
-    The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
-    no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock, cannot take
-    a snapshot or has lost files of its log, if commits have stopped, or if journal entries are lost.
+    The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is also
+    1 if two nodes lead or have one id, a node is ahead of the leader, or nodes disagree about the membership. It is 3
+    if no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock, cannot
+    take a snapshot or has lost files of its log, if commits have stopped, or if journal entries are lost.
 
     Parameters
     ----------
@@ -118,7 +117,7 @@ def _show(found: ClusterStatus, journals: Journals, json: bool, limits: Sequence
         return
     console().print(_table(found))
     for line in (
-        _quorum_line(found),
+        quorum_line(found),
         *_round_trip_lines(found),
         _levels_line(found),
         *map(printable, _identity_lines(found) + _journal_lines(found, journals) + troubles_of(found)),
@@ -285,50 +284,11 @@ async def _probe(addresses: tuple[str, ...], tls: str) -> tuple[ClusterStatus, J
 
 
 def _verdict(found: ClusterStatus) -> int:
-    if not any(node.answers for node in found.nodes):
-        complain("no node answers")
-        return Exit.ENVIRONMENT
-    if found.strangers:
-        others = "; ".join(f"{node.address} to {cluster_name(node.cluster_id or '')}" for node in found.strangers)
-        first = next(node.address for node in found.nodes if node.answers)
-        complain(f"the addresses belong to different clusters: {first} to {cluster_name(found.cluster_id)}; {others}")
-        return Exit.FAILED
-    if found.leader is None:
-        are_new = all(is_new(node) for node in found.nodes if node.answers)
-        complain("no node that answers belongs to a cluster" if are_new else "the cluster has no leader")
-        return Exit.FAILED
-    if found.differing_index:
-        complain(f"state hashes differ at index {found.differing_index}")
-        return Exit.FAILED
-    if not found.is_settled:
-        complain("state hashes were not compared: the nodes did not reach a common index in time")
-    troubled = {
-        "that do not answer": [node for node in found.voters if not node.answers],
-        "that do not follow the leader": found.cut_off,
-        "with a wrong clock": [node for node in found.voters if has_wrong_clock(node)],
-        "that cannot take a snapshot": [node for node in found.voters if node.snapshot_fault],
-        "that have lost files of their log": [node for node in found.voters if node.log_fault],
-    }
-    for trouble, voters in troubled.items():
-        if voters:
-            complain(f"voters {trouble}: {', '.join(node.id or node.address for node in voters)}")
-    if found.have_commits_stopped:
-        complain("commits have stopped")
-    return Exit.DEGRADED if any(troubled.values()) or found.have_commits_stopped else Exit.OK
-
-
-def _quorum_line(found: ClusterStatus) -> str:
-    """The number of voters, the quorum, and how many more voters may fail."""
-    voters, answering = len(found.voters), sum(node.answers for node in found.voters)
-    if not voters:
-        return "members unknown: the cluster has no leader"
-    count = f"{voters} voter{'s' if voters != 1 else ''}"
-    verb = "answers" if answering == 1 else "answer"
-    but = f", {len(found.cut_off)} of them cut off from the leader" if found.cut_off else ""
-    if found.stalled:
-        but += f", {len(found.stalled)} of them stalled"
-    outlook = "but commits have stopped" if found.have_commits_stopped else f"so {found.may_fail} more may fail"
-    return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, {outlook}"
+    """Print the verdict, and return its exit code."""
+    verdict = verdict_of(found)
+    for line in verdict.lines:
+        complain(line)
+    return verdict.code
 
 
 def _table(found: ClusterStatus) -> Table:
@@ -467,86 +427,3 @@ async def _accept_loss(address: str, tls: str) -> JournalStatus:
         return kept
     finally:
         await channels.close()
-
-
-# --- member troubles -----------------------------------------------------------------------
-
-#: The same limit as in ``ops/alerts.yml``.
-FAR_BEHIND: Final = 10_000
-_STANDING: Final = (MemberRole.CANDIDATE, MemberRole.PRE_CANDIDATE)
-
-
-def troubles_of(found: ClusterStatus) -> list[str]:
-    """A line for each trouble of a member that answers."""
-    members = [node for node in found.nodes if node.answers and node.suffrage is not MemberSuffrage.NONE]
-    return [f"{node.id or node.address}: {text}" for node in members for text in _troubles(node)]
-
-
-def is_new(node: MemberStatus) -> bool:
-    """Whether the node answers with an empty log, and no leader is known to have it as a member."""
-    is_empty = not (node.last_index or node.applied_index)
-    return node.answers and node.suffrage is MemberSuffrage.UNKNOWN and is_empty and not node.awaited_voters
-
-
-def _troubles(node: MemberStatus) -> list[str]:
-    texts = []
-    if node.fsync_us > SLOW_SYNC_US:
-        texts.append(
-            f"a sync of the log takes {node.fsync_us / 1000:.0f} ms; check its disk, and what else writes to it"
-        )
-    if node.has_stopped_committing:
-        waiting_entries = node.last_index - node.commit_index
-        texts.append(
-            f"has committed nothing for {node.commit_stall_ms // 1000} s, and {waiting_entries:,} entries wait; "
-            "check the disks of the voters, and the links to them"
-        )
-    if node.apply_stall_ms:
-        texts.append(_stall_text(node))
-    if node.lag is not None and node.lag > FAR_BEHIND:
-        texts.append(f"{node.lag:,} entries behind; check its CPU time and its disk, and its log for a snapshot")
-    if node.log_fault:
-        texts.append(node.log_fault)
-    if why := _why_without_leader(node):
-        texts.append(why)
-    if has_wrong_clock(node):
-        offset = offset_text((node.clock_offset_ms or 0) * 1e6)
-        texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
-    if node.snapshot_fault:
-        texts.append(f"takes no snapshot, so its log grows until the program is corrected: {node.snapshot_fault}")
-    if node.certificate_ends_at:
-        own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
-        texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
-    return texts
-
-
-def _why_without_leader(node: MemberStatus) -> str:
-    """Why the node follows no leader, with the remedy; ``""`` if it follows one."""
-    if node.awaited_voters:
-        return (
-            "started without data, and cannot help to elect a leader until more of these voters answer it: "
-            f"{', '.join(node.awaited_voters)}; start them, or if they are lost for good, recover from a survivor "
-            "(docs/guides/recovery.md)"
-        )
-    if is_new(node):
-        return (
-            "belongs to no cluster, because its data directory is new; check --data-dir, "
-            "or create a cluster with --bootstrap, or add the node to one with `matchengine member add`"
-        )
-    if node.role in _STANDING:
-        return "asks for votes and gets no majority; check the network between it and the others"
-    return "" if node.hears_leader else "hears no leader; check the network between this node and the leader"
-
-
-def _stall_text(node: MemberStatus) -> str:
-    """The leader cannot see how much of a message has arrived, so a node that may be receiving one is only slow."""
-    stall = f"has applied nothing for {node.apply_stall_ms // 1000} s"
-    if node.gets_snapshot:
-        return f"is slow: it {stall}, while the leader sends it a snapshot"
-    if node.gets_entry_bytes:
-        return f"is slow: it {stall}, while {node.gets_entry_bytes:,} bytes of entries are on their way to it"
-    return f"{stall}, although it is behind; check its disk, its CPU time, the link to it, and its log for a snapshot"
-
-
-def has_wrong_clock(node: MemberStatus) -> bool:
-    """Whether the node says that its clock is too far from the cluster's time."""
-    return is_wrong((node.clock_offset_ms or 0) * 1e6)

@@ -12,7 +12,7 @@ from backend_nodes import Journal
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
-from matchengine.cli.cluster import troubles_of
+from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DivergedError, MatchEngineError
 from matchengine.replication.client.admin import Admin

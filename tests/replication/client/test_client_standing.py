@@ -9,7 +9,8 @@ import msgspec
 import pytest
 
 from matchengine.cli import cluster
-from matchengine.cli.cluster import troubles_of
+from matchengine.cli.cluster_advice import troubles_of
+from matchengine.cli.cluster_verdict import quorum_line
 from matchengine.cli.main import main
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
@@ -70,7 +71,7 @@ class ScriptedAdmin:
 
 
 def ours(applied, digest, role="follower", **more):
-    more = {"term": 2, "last_contact_ms": 0} | more
+    more = {"term": 2, "last_index": 9, "last_contact_ms": 0} | more
     return StatusResponse(role=role, commit_index=9, applied_index=applied, state_hash=digest, **more)
 
 
@@ -576,7 +577,7 @@ async def test_a_stalled_voter_is_no_reserve():
     leader = ours(9, b"", "leader", earlier_commit_index=9)
     stalled = ours(5, b"", apply_idle_ms=12_000)
     found = await see(ScriptedAdmin({"a:1": [leader], "b:1": [ours(9, b"")], "c:1": [stalled]}), "a:1")
-    assert cluster._quorum_line(found) == "3 voters, quorum 2; 3 answer, 1 of them stalled, so 0 more may fail"
+    assert quorum_line(found) == "3 voters, quorum 2; 3 answer, 1 of them stalled, so 0 more may fail"
 
 
 class DistantAdmin(ScriptedAdmin):

@@ -27,6 +27,8 @@ T = TypeVar("T")
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
 _PAUSE_S: Final = 0.1
+#: Longer, because a doubt may last, and each round stops the nodes for their hashes.
+_DOUBT_PAUSE_S: Final = 0.5
 #: A node that has not heard from a leader for this long does not follow one.
 LONG_SILENCE_MS: Final = 2_000
 _GO_UNITS_MS: Final = {"h": 3_600_000.0, "m": 60_000.0, "s": 1000.0, "ms": 1.0, "us": 1e-3, "\u00b5s": 1e-3, "ns": 1e-6}
@@ -116,19 +118,47 @@ class MemberStatus(msgspec.Struct, frozen=True):
         return self.role is MemberRole.LEADER or (self.role is MemberRole.FOLLOWER and is_recent)
 
 
+class Membership(msgspec.Struct, frozen=True):
+    """The ids in the configuration of one node.  Addresses are left out, because they decide no majority."""
+
+    voters: frozenset[str]
+    nonvoters: frozenset[str] = frozenset()
+
+    @property
+    def quorum(self) -> int:
+        """The number of voters that form a majority."""
+        return len(self.voters) // 2 + 1
+
+
 class ClusterStatus:
     """The last status of each node, and all state hashes that were reported so far."""
 
     def __init__(self) -> None:
         self.nodes: list[MemberStatus] = []
+        #: By address: what each node that belongs to a cluster takes for its members.
+        self.memberships: dict[str, Membership] = {}
+        #: By address: the identities that the node's cluster had before its recoveries.
+        self.predecessors: dict[str, Sequence[str]] = {}
+        #: The leader's last index, read after all nodes had answered; None if it was not read.
+        self.leader_end: int | None = None
+        #: The leader's membership, and an index by which it had that membership.
+        self._membership_mark: tuple[Membership | None, int] = (None, 0)
         self._hashes: dict[int, dict[str, str]] = {}
 
     def note(self, nodes: Sequence[MemberStatus]) -> None:
         """Add the results of another round."""
         self.nodes = list(nodes)
+        self.leader_end = None
         for node in nodes:
             if node.has_hash:
                 self._hashes.setdefault(node.applied_index, {})[node.address] = node.state_hash
+
+    def note_leader_end(self, index: int) -> None:
+        """Take note of the leader's last index, which was read after the statuses and memberships of this round."""
+        self.leader_end = index
+        # The first index stays, because under load a follower is always a little behind the latest.
+        if self._membership_mark[0] != self.membership:
+            self._membership_mark = (self.membership, index)
 
     @property
     def cluster_id(self) -> str:
@@ -192,14 +222,24 @@ class ClusterStatus:
         # Where another node answers at the address of a member, the member itself does not answer.
         known = {node.id for node in self.nodes}
         absent = [MemberStatus(server.address, server.id) for server in configuration.servers if server.id not in known]
+        clones = self._clones(configuration)
         self.nodes = [
             msgspec.structs.replace(
                 node,
-                suffrage=suffrages.get(node.id, MemberSuffrage.NONE),
+                suffrage=MemberSuffrage.NONE if node in clones else suffrages.get(node.id, MemberSuffrage.NONE),
                 lag=max(0, leader.commit_index - node.applied_index) if node.answers else None,
             )
             for node in (*self.nodes, *absent)
         ]
+
+    def _clones(self, configuration: GetConfigurationResponse) -> list[MemberStatus]:
+        """Of the nodes that share an id, all but one: the one at the member's address, or else the first."""
+        ids = _by_address(configuration)
+        clones = []
+        for twins in self.twins.values():
+            original = next((node for node in twins if ids.get(node.address) == node.id), twins[0])
+            clones += [node for node in twins if node is not original]
+        return clones
 
     @property
     def voters(self) -> list[MemberStatus]:
@@ -227,6 +267,94 @@ class ClusterStatus:
         """The number of voters that may still fail without stopping the cluster."""
         reliable = sum(node.answers for node in self.voters) - len(self.cut_off) - len(self.stalled)
         return max(0, reliable - self.quorum)
+
+    @property
+    def membership(self) -> Membership | None:
+        """The leader's membership; without a leader, that of the node with the longest log."""
+        knowing = (node for node in self.nodes if node.answers and node.last_index and node.address in self.memberships)
+        source = self.leader or max(knowing, key=lambda node: node.last_index, default=None)
+        return self.memberships.get(source.address) if source else None
+
+    @property
+    def absent_voters(self) -> list[str]:
+        """The ids of the voters in ``membership`` that do not answer."""
+        answering = {node.id for node in self.nodes if node.answers}
+        return sorted(self.membership.voters - answering) if self.membership else []
+
+    @property
+    def voters_to_start(self) -> int:
+        """How many more voters must answer before a leader can be elected; 0 if there is a leader."""
+        if self.leader is not None or self.membership is None:
+            return 0
+        answering = len(self.membership.voters) - len(self.absent_voters)
+        return max(0, self.membership.quorum - answering)
+
+    # --- nodes that contradict each other --------------------------------------------------
+
+    @property
+    def twins(self) -> dict[str, list[MemberStatus]]:
+        """By id, the nodes that answer with the same one."""
+        by_id: dict[str, list[MemberStatus]] = {}
+        for node in self.nodes:
+            if node.answers and node.id:
+                by_id.setdefault(node.id, []).append(node)
+        return {name: nodes for name, nodes in by_id.items() if len(nodes) > 1}
+
+    @property
+    def rival_leaders(self) -> list[MemberStatus]:
+        """All nodes that lead, if there are several."""
+        leaders = [node for node in self.nodes if node.role is MemberRole.LEADER]
+        # A Go program does not tell its id, so one that is reached at two addresses is listed twice.
+        ids = {node.id for node in leaders if node.id}
+        reigns = {(node.term, self.memberships.get(node.address)) for node in leaders}
+        return leaders if len(ids) > 1 or len(reigns) > 1 else []
+
+    def committed_beyond(self, index: int) -> list[MemberStatus]:
+        """The nodes that do not lead, and have committed an entry after ``index``."""
+        others = (node for node in self.nodes if node.role is not MemberRole.LEADER)
+        return [node for node in others if node.commit_index > index]
+
+    @property
+    def ahead(self) -> list[MemberStatus]:
+        """The nodes that have committed entries which the leader does not have."""
+        return [] if self.leader_end is None else self.committed_beyond(self.leader_end)
+
+    @property
+    def with_other_membership(self) -> list[MemberStatus]:
+        """The members whose membership is not the leader's, perhaps only because they are behind."""
+        own = self.membership
+        if own is None:
+            return []
+        placed = (MemberSuffrage.VOTER, MemberSuffrage.NONVOTER)
+        members = (node for node in self.nodes if node.answers and node.suffrage in placed)
+        return [node for node in members if self.memberships.get(node.address, own) != own]
+
+    @property
+    def dissenters(self) -> list[MemberStatus]:
+        """The members whose membership is not the leader's, although they have caught up with it."""
+        membership, index = self._membership_mark
+        if membership != self.membership:
+            return []
+        return [node for node in self.with_other_membership if node.commit_index >= index]
+
+    @property
+    def outside_majority(self) -> list[MemberStatus]:
+        """The non-members that can elect a leader of their own.
+
+        Removed nodes never can: a majority of each membership learns the next one.
+        """
+        groups: dict[Membership, list[MemberStatus]] = {}
+        for node in self.nodes:
+            own = self.memberships.get(node.address)
+            is_outside = node.answers and node.suffrage is MemberSuffrage.NONE and node.id not in self.twins
+            if is_outside and own is not None and node.id in own.voters:
+                groups.setdefault(own, []).append(node)
+        return [node for own, nodes in groups.items() if len(nodes) >= own.quorum for node in nodes]
+
+    @property
+    def is_split(self) -> bool:
+        """Whether the nodes contradict each other, as those of one working cluster do for a moment at most."""
+        return any((self.twins, self.rival_leaders, self.ahead, self.dissenters, self.outside_majority))
 
 
 def _compared(node: MemberStatus, own: StatusResponse | None, leader: StatusResponse) -> MemberStatus:
@@ -256,8 +384,9 @@ async def probe_cluster(
     """Ask the named nodes and all other members for their status.
 
     Repeats this for about ``timeout_s``, until all hashes are known for a common index, and no node that has answered
-    is silent.  Without ``with_hashes`` it does not ask for hashes, which take the nodes some time.  With a
-    ``timeout_s`` of 0, a distant node may be missing until its connection is made, so the caller has to probe again.
+    is silent.  Nodes that contradict each other get ``timeout_s`` to agree, within twice that time in all.
+    Without ``with_hashes`` it does not ask for hashes, which take the nodes some time.  With a ``timeout_s`` of 0, a
+    distant node may be missing until its connection is made, so the caller has to probe again.
     """
     ids = await known_members(admin, addresses)
     everyone = [*dict.fromkeys((*addresses, *ids))]
@@ -266,6 +395,8 @@ async def probe_cluster(
     have_been_asked: set[str] = set()
     clock = asyncio.get_running_loop().time
     deadline = clock() + timeout_s
+    last_deadline = deadline + timeout_s
+    was_in_doubt = False
     while True:
         # Only the first call to a node has to wait for the handshakes.
         connecting = set(everyone) - have_been_asked if timeout_s else set()
@@ -275,23 +406,29 @@ async def probe_cluster(
             for each in everyone
         )
         answers = await asyncio.gather(*asked)
+        responses = {node.address: response for node, response in answers if response is not None}
         found.note(_of_one_cluster(_each_once(answers), ids))
-        members = await _place(admin, found)
-        found.compare_with_leader({node.address: response for node, response in answers if response is not None})
-        if not (ids or members):
-            # The connections were not ready for the first question, and the leader may be at none of these addresses.
-            members = await known_members(admin, [node.address for node in found.nodes if node.answers])
+        found.predecessors = {address: tuple(response.predecessors) for address, response in responses.items()}
+        # A node that has applied a forgotten peers.json follows a leader that it does not list as a member.
+        members = await _place(admin, found) | _named_leaders(found, responses)
+        found.compare_with_leader(responses)
+        await _read_leader_end(admin, found)
+        is_in_doubt = found.is_split or bool(found.with_other_membership)
+        if is_in_doubt and not was_in_doubt:
+            deadline = min(clock() + timeout_s, last_deadline)
+        was_in_doubt = is_in_doubt
         answering = {node.id or node.address for node in found.nodes if node.answers}
         have_answered |= answering
         # Fewer nodes meet at one index sooner, so the hashes tend to settle in the very round in which a node is late.
-        if (found.is_settled and answering == have_answered) or clock() >= deadline:
+        is_complete = found.is_settled and answering == have_answered
+        if (is_complete and not is_in_doubt) or clock() >= deadline:
             if members.keys() <= set(everyone):
                 return found
             # The node that named the others does not know the latest ones, because it was removed, for example.
             ids |= members
             everyone = [*dict.fromkeys((*everyone, *members))]
         else:
-            await asyncio.sleep(_PAUSE_S)
+            await asyncio.sleep(_DOUBT_PAUSE_S if is_complete else _PAUSE_S)
 
 
 def _each_once(answers: Iterable[tuple[MemberStatus, StatusResponse | None]]) -> list[MemberStatus]:
@@ -325,13 +462,51 @@ def _of_one_cluster(nodes: Sequence[MemberStatus], ids: Mapping[str, str]) -> li
 
 
 async def _place(admin: Admin, found: ClusterStatus) -> dict[str, str]:
-    """Set the nodes' suffrages; returns address and id of all members that the leader knows."""
-    if found.leader is not None:
+    """Set the nodes' memberships and suffrages; returns address and id of all members that the leader knows.
+
+    Without a leader, it returns those that any node knows.
+    """
+    configurations: dict[str, GetConfigurationResponse] = {}
+
+    async def ask(address: str) -> None:
         with contextlib.suppress(grpc.aio.AioRpcError):
-            configuration = await admin.configuration(found.leader.address)
-            found.place(configuration)
-            return _by_address(configuration)
-    return {}
+            configurations[address] = await admin.configuration(address)
+
+    await asyncio.gather(*(ask(node.address) for node in found.nodes if node.answers))
+    found.memberships = {address: _membership(each) for address, each in configurations.items() if each.servers}
+    if found.leader is not None and found.leader.address in configurations:
+        configuration = configurations[found.leader.address]
+        found.place(configuration)
+        return _by_address(configuration)
+    return {server.address: server.id for each in configurations.values() for server in each.servers}
+
+
+def _membership(configuration: GetConfigurationResponse) -> Membership:
+    ids = frozenset(server.id for server in configuration.servers)
+    voters = frozenset(server.id for server in configuration.servers if _suffrage(server) is MemberSuffrage.VOTER)
+    return Membership(voters, ids - voters)
+
+
+def _named_leaders(found: ClusterStatus, responses: Mapping[str, StatusResponse]) -> dict[str, str]:
+    """Address and id of the leaders that the nodes follow, if no leader has answered."""
+    if found.leader is not None:
+        return {}
+    own = (responses[node.address] for node in found.nodes if node.answers and node.address in responses)
+    return {response.leader_address: response.leader_id for response in own if response.leader_address}
+
+
+async def _read_leader_end(admin: Admin, found: ClusterStatus) -> None:
+    """Ask the leader again if a node seems to contradict it.
+
+    Under load, a follower that answers later than the leader seems ahead in every round.  But it cannot have committed
+    more than the leader has afterwards.
+    """
+    leader = found.leader
+    if leader is None or not (found.committed_beyond(leader.last_index) or found.with_other_membership):
+        return
+    again, _ = await _standing(admin, leader.address, leader.id, with_hash=False, is_connecting=False)
+    if again.role is MemberRole.LEADER and again.term == leader.term:
+        found.note_leader_end(again.last_index)
 
 
 def _by_address(configuration: GetConfigurationResponse) -> dict[str, str]:
