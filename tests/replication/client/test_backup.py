@@ -7,7 +7,7 @@ from io import BytesIO
 import pytest
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.backup import fetch_backup
+from matchengine.replication.client.backup import backup_sources, fetch_backup
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
@@ -25,7 +25,7 @@ class Cluster:
         return GetConfigurationResponse(servers=[GetConfigurationResponse.Server(id=n, address=n) for n in self.parts])
 
     async def try_status(self, address):
-        return StatusResponse(role="leader" if address == "a" else "follower", applied_index=7)
+        return StatusResponse(id=address, role="leader" if address == "a" else "follower", applied_index=7)
 
     async def backup(self, address):
         for part in self.parts[address]:
@@ -64,3 +64,20 @@ async def test_a_backup_that_breaks_off_is_not_continued_by_another_node():
 async def test_without_any_backup_the_leader_says_why():
     with pytest.raises(RefusedError, match="too old"):
         await fetched(Cluster(a=[RefusedError("too old")], b=[CUT_OFF]))
+
+
+@pytest.mark.parametrize(
+    ("reached", "sources"),
+    [
+        ({"port1": "a", "port2": "b"}, ["port2", "port1"]),
+        ({"port1": "a", "a": "a", "b": "b"}, ["b", "port1"]),
+        ({"port1": "a", "port2": "removed"}, ["port1"]),
+    ],
+    ids=["only published ports", "each node once", "only members"],
+)
+async def test_members_are_found_at_the_given_addresses_too(reached, sources):
+    class Published(Cluster):
+        async def try_status(self, address):
+            return await super().try_status(reached[address]) if address in reached else None
+
+    assert await backup_sources(Published(a=[], b=[]), ["port1", "port2"]) == sources

@@ -48,14 +48,18 @@ async def _parts(admin: Admin, source: str) -> AsyncIterator[bytes]:
 
 
 async def backup_sources(admin: Admin, addresses: Sequence[str]) -> list[str]:
-    """The nodes that answer: followers first, and of those the one that has applied the most."""
-    members = list(await known_members(admin, addresses)) or addresses
-    found = await asyncio.gather(*map(admin.try_status, members))
-    answering = [
-        (is_leader(status), -status.applied_index, address)
-        for address, status in zip(members, found, strict=True)
-        if status is not None
-    ]
-    if not answering:
-        raise MatchEngineError(f"there is no answer from {', '.join(members)}")
-    return [address for *_, address in sorted(answering)]
+    """An address of each member that answers: followers first, and of those the one that has applied the most."""
+    members = await known_members(admin, addresses)
+    # The given addresses come first: through a tunnel or a published port, the announced ones lead elsewhere.
+    everyone = [*dict.fromkeys((*addresses, *members))]
+    found = await asyncio.gather(*map(admin.try_status, everyone))
+    ranks: dict[str, tuple[bool, int, str]] = {}
+    for address, status in zip(everyone, found, strict=True):
+        if status is None:
+            continue
+        is_outsider = bool(members) and status.id not in members.values()
+        if not is_outsider:
+            ranks.setdefault(status.id, (is_leader(status), -status.applied_index, address))
+    if not ranks:
+        raise MatchEngineError(f"there is no answer from {', '.join(members or addresses)}")
+    return [address for *_, address in sorted(ranks.values())]
