@@ -16,11 +16,12 @@ from matchengine.errors import NodeTooOldError, WrongClusterError
 from matchengine.gateways.web.server.connection import Backlog, WebConnection, text_frames
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.cluster_check import learn_cluster, replacement_of
+from matchengine.replication.client.cluster_check import cluster_of, learn_cluster, replacement_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
 from matchengine.replication.client.version_window import require_supported
 from matchengine.util.link_timeout import LinkTimeout
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
@@ -38,6 +39,15 @@ _BELOW_LEVEL: Final = (
     "until `matchengine cluster upgrade` has raised the feature level to 4.7, a request that comes twice is executed "
     "twice, and the gateway cannot tell this cluster from another one"
 )
+
+
+def _is_below_level(status: StatusResponse | None) -> bool:
+    """Whether a node knows that its cluster has no identity.  One that is being founded only has none yet."""
+    if status is None or status.cluster_id:
+        return False
+    # The first levels of a new cluster come in the same entry as its identity.
+    has_levels = status.active_levels.library > 0
+    return has_levels or cluster_of(status) == ""
 
 
 class ClusterWatch:
@@ -78,10 +88,11 @@ class ClusterWatch:
                 if cluster.id:
                     logger.info("the gateway keeps to cluster %(cluster)s", {"cluster": cluster.id})
                     return
-                trouble = _BELOW_LEVEL if cluster.has_answered else ""
-            if trouble != told:
+                statuses = await asyncio.gather(*map(self._channels.try_status, self._addresses))
+                trouble = _BELOW_LEVEL if any(map(_is_below_level, statuses)) else ""
+            if trouble not in ("", told):
                 logger.warning("%(trouble)s", {"trouble": trouble})
-            told = trouble
+                told = trouble
             await asyncio.sleep(_PAUSE_S)
 
     async def wait_for_successor(self) -> str:
