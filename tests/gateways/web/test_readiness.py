@@ -10,11 +10,13 @@ from running_gateway import acme_trader, another_gateway, found_at
 from matchengine import Levels
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.probes import serving_probes
+from matchengine.replication.auth.directory import CredentialsError
 from matchengine.replication.client.session import ClientSession
 from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL
 from matchengine.util import monitoring_port
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
+from matchengine.venue.client.gateway_client import GatewayClient
 from signed_requests import Request
 from tiers import nightly
 
@@ -68,3 +70,15 @@ async def test_a_gateway_whose_session_passes_nothing_is_not_ready(levels, monke
         assert [await status(30) for _ in range(2)] == [200, 200]
         monkeypatch.setattr(ClientSession, "submit", lambda *_, **__: asyncio.Event().wait())
         assert await status(0.3) == 503
+
+
+@pytest.mark.ci
+async def test_an_order_is_told_that_the_certificate_of_its_gateway_has_expired(monkeypatch):
+    async def open_no_session(*_):
+        raise CredentialsError("the certificate has expired")
+
+    async with acme_trader() as trader:
+        monkeypatch.setattr(GatewayClient, "execute", open_no_session)
+        response = await trader.ask("order", "POST", side="BUY", type="MARKET", quantity="1")
+    assert response["code"] == -1001
+    assert "the certificate has expired" in str(response)

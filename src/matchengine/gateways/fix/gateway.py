@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 
 from matchengine.errors import (
     ForbiddenError,
+    MatchEngineError,
     NoLeaderError,
     RefusedError,
     SessionExpiredError,
@@ -31,13 +32,14 @@ from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.measurements import DENIED, REJECTED, GatewayFigures, RequestCounts
+from matchengine.gateways.outage import SEARCH_S, Outage
 from matchengine.gateways.probes import certificate_ends
 from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import CredentialsError, TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.cluster_check import replacement_of
-from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses
 from matchengine.replication.client.refusals import UnauthenticatedError
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
@@ -102,6 +104,7 @@ class FixGateway:
         #: They close the sessions and connections of earlier attempts.
         self._closing: set[asyncio.Task[None]] = set()
         self._requests = RequestCounts()
+        self._outage = Outage()
         self.is_serving = False
         self.clients: dict[str, FixClient] = {}
         self.links: set[FixLink] = set()
@@ -130,7 +133,7 @@ class FixGateway:
             except _PASSING_ERRORS as error:
                 if task.cancelling():
                     raise asyncio.CancelledError from error  # a task group raises its error instead
-                logger.warning("waiting for the cluster: %(error)s", {"error": error})
+                self._outage.note(await self._reason_for(error))
                 if isinstance(error, WrongClusterError):
                     await self._look_for_successor(error)
             await asyncio.sleep(max(0, next_attempt_s - clock()))
@@ -140,7 +143,7 @@ class FixGateway:
         if self._tls is not None and (expired := self._tls.expired()):
             return str(expired)
         if self._exchange is None or not self.is_serving:
-            return "the gateway takes no clients"
+            return self._outage.reason or "the gateway takes no clients"
         try:
             await self._exchange.probe()
         except CredentialsError as error:
@@ -159,6 +162,20 @@ class FixGateway:
             certificate_ends=certificate_ends("tls", self._tls) | certificate_ends("client-tls", self._client_tls),
             oldest_pending_s=(now - oldest) / 1e9,
         )
+
+    async def _reason_for(self, error: Exception) -> str:
+        """Why the gateway has lost the cluster.  A command without a response does not tell, so the nodes are asked."""
+        if not isinstance(error, UnknownOutcomeError):
+            return str(error)
+        try:
+            channels = Channels(self._config.tls, cluster=self._cluster)
+            try:
+                await LeaderFinder(parse_addresses(self._config.nodes), channels).find(SEARCH_S)
+            finally:
+                await channels.close()
+        except (MatchEngineError, CredentialsError) as cause:
+            return str(cause)
+        return str(error)
 
     async def _look_for_successor(self, error: WrongClusterError) -> None:
         """Go on with the cluster that has replaced this gateway's, as a restored one does, if there is one."""
@@ -256,6 +273,7 @@ class FixGateway:
                 raise RefusedError(bind_failure("--listen", self._config.address)) from error
             where = {"clients": ", ".join(self.clients), "address": self._config.address}
             logger.info("FIX sessions of %(clients)s at %(address)s", where)
+            self._outage.end()
             self.is_serving = True
             try:
                 await asyncio.get_running_loop().create_future()

@@ -19,6 +19,7 @@ from matchengine.gateways.probes import certificate_ends, monitoring_gateway
 from matchengine.gateways.web.application import make_application
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.outage_watch import OutageWatch
 from matchengine.gateways.web.server.connection_limits import serving_http
 from matchengine.gateways.web.server.direct_requests import DirectRequests
 from matchengine.gateways.web.server.operations import ApiOperation
@@ -135,8 +136,7 @@ async def serve(
         ends = certificate_ends("tls", tls) | fixed_ends
         return GatewayFigures(server.requests, len(server.sockets), server.limiter.in_flight, ends)
 
-    async with (
-        serving(settings, listening, certificate) as gateway,
-        monitoring_gateway(probes, gateway.why_not_ready, read_figures),
-    ):
-        await must_stop.wait()
+    async with serving(settings, listening, certificate) as gateway:
+        watch = OutageWatch(gateway)
+        async with watch.running(), monitoring_gateway(probes, watch.why_not_ready, read_figures):
+            await must_stop.wait()

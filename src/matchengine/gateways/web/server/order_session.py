@@ -19,7 +19,9 @@ from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.limits import IntervalCounts, too_many
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.signatures import outside_window
+from matchengine.replication.auth.directory import CredentialsError
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.refusals import UnauthenticatedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.request_batches import AboveShareError, KeyOwner
@@ -66,6 +68,9 @@ async def _with_api_errors(response: Awaitable[T]) -> T:
         raise ApiError(*TIMEOUT, detail=str(error)) from error
     except NoLeaderError as error:
         raise _not_sent() from error
+    except CredentialsError as error:
+        # A new session finds the certificate expired, where an open one hears that from the node.
+        raise UnauthenticatedError(str(error)) from error
 
 
 class OrderSession:
