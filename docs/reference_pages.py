@@ -203,7 +203,10 @@ def metrics_by_part() -> dict[str, list[Metric]]:
         "Every node": metrics_in(PACKAGE / "replication/server"),
         "Nodes of an exchange": metrics_in(PACKAGE / "venue/server"),
         "Gateways": metrics_in(PACKAGE / "gateways"),
-        "Exporters and the archive": [Metric(name, "gauge", (), text) for name, text in monitor.METRICS.items()],
+        "Exporters and the archive": [
+            *(Metric(name, "gauge", (), text) for name, text in monitor.METRICS.items()),
+            *metrics_in(PACKAGE / "export"),
+        ],
     }
 
 

@@ -354,4 +354,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within three days"
-          action: Renew it at once (docs/guides/security.md). With an expired certificate, a node or a gateway serves nobody.
+          action: Renew it at once (docs/guides/security.md). With an expired certificate, a node or a gateway serves nobody, and an exporter stops.

@@ -58,7 +58,8 @@ async def test_alerts_dashboard_and_reference_have_the_metrics_that_are_served(e
     assert {name for name in map(name_of, of_node + of_gateway) if name.startswith("matchengine_")} - used == set()
     parts = metrics_by_part()
     check_reference(parts.pop("Gateways"), of_gateway)
-    check_reference([each for part in parts.values() for each in part], of_node + of_exports)
+    check_reference(parts.pop("Exporters and the archive"), of_exports)
+    check_reference([each for part in parts.values() for each in part], of_node)
 
 
 def check_reference(declared, found):
@@ -275,6 +276,8 @@ def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     tests.append(rule_test("GatewayDown", gateway_pods(fix1="1x10 stale", web1="1x40"), fires=True))
     expired = {f'matchengine_certificate_expiry_timestamp_seconds{{{GATEWAY},certificate="tls"}}': "0x40"}
     tests.append(rule_test("CertificateExpiresSoon", expired, fires=True))
+    of_export = {'matchengine_certificate_expiry_timestamp_seconds{job="matchengine-export",certificate="tls"}': "0x40"}
+    tests += [rule_test(alert, of_export, fires=True) for alert in ("CertificateExpires", "CertificateExpiresSoon")]
     # A web gateway shows its backlog by the durations.
     for quick, fires in (("0x40", True), ("0+9x40", False)):
         buckets = {"1.0": quick, "5.0": "0+10x40", "+Inf": "0+10x40"}

@@ -28,7 +28,7 @@ class Exit(IntEnum):
     OK = 0
     #: A check failed, an order was lost or rejected, or a node stopped with an error.
     FAILED = 1
-    #: The command line or its input is invalid.
+    #: The command line or its input is invalid, or the command's certificate has expired.
     USAGE = 2
     #: Nodes could not be started or reached.
     ENVIRONMENT = 3
@@ -52,7 +52,7 @@ def explained(command: Callable[P, object]) -> Callable[P, int]:
             return Exit.USAGE
         except RefusedError as error:
             complain(error)
-            return Exit.FAILED
+            return _code_of_refusal(error)
         except MatchEngineError as error:
             complain(error)
             return Exit.ENVIRONMENT
@@ -68,6 +68,13 @@ def explained(command: Callable[P, object]) -> Callable[P, int]:
         return code if isinstance(code, int) else Exit.OK
 
     return run
+
+
+def _code_of_refusal(error: RefusedError) -> Exit:
+    """A certificate that expires while a command runs gives the same code as one that had expired at the start."""
+    from matchengine.replication.client.refusals import UnauthenticatedError  # noqa: PLC0415 - it loads gRPC
+
+    return Exit.USAGE if isinstance(error, UnauthenticatedError) else Exit.FAILED
 
 
 def _open_closed_streams() -> None:

@@ -12,15 +12,17 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
-from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from matchengine.errors import MatchEngineError
 from matchengine.export.following import last_index
-from matchengine.gateways.probes import serving_probes
+from matchengine.gateways.probes import certificate_ends, serving_probes
+from matchengine.replication.auth.directory import CredentialsError, TlsDirectory
+from matchengine.util.metric_families import family
 from matchengine.venue.client.reader import ExchangeReader
 
-#: The help text of each gauge.
+#: The help text of each gauge without labels.
 METRICS: Final = {
     "export_index": (
         "The log index that the export has reached; for an archive, the index of its slowest table, including buffered "
@@ -48,6 +50,7 @@ class ExportMonitor(Collector):
         #: From the last answers of the nodes: their newest log index, and how many entries their journal keeps.
         self._last_index: int | None = None
         self._kept_entries: int | None = None
+        self._tls: TlsDirectory | None = None
 
     def advance(self, index: int) -> None:
         """Report that the export has reached this log index.  The same index again does not count as progress."""
@@ -64,6 +67,7 @@ class ExportMonitor(Collector):
         if not address:
             yield
             return
+        self._tls = TlsDirectory(tls) if tls else None
         registry = CollectorRegistry()
         registry.register(self)
         ProcessCollector(registry=registry)
@@ -79,8 +83,8 @@ class ExportMonitor(Collector):
                 polling.cancel()
                 await asyncio.gather(polling, return_exceptions=True)
 
-    def collect(self) -> list[GaugeMetricFamily]:
-        """Those of the :data:`METRICS` whose values are known."""
+    def collect(self) -> list[Metric]:
+        """Those of the :data:`METRICS` whose values are known, and when the certificates expire."""
         lag = None if self._index is None or self._last_index is None else max(0, self._last_index - self._index)
         values = {
             "export_index": self._index,
@@ -88,17 +92,22 @@ class ExportMonitor(Collector):
             "export_retained_entries": self._kept_entries,
             "export_stalled_seconds": self._stalled_s,
         }
-        return [
+        gauges = [
             GaugeMetricFamily(f"matchengine_{name}", METRICS[name], value)
             for name, value in values.items()
             if value is not None
         ]
+        ends = certificate_ends("tls", self._tls)
+        text = "When a certificate expires; the label is tls, or tls-authority for its authority."
+        return [*gauges, family("certificate_expiry_timestamp_seconds", text, ends, "certificate")]
 
     @property
     def _stalled_s(self) -> float:
         return 0.0 if self._stalled_since_s is None else time.monotonic() - self._stalled_since_s
 
     async def _why_not_ready(self) -> str:
+        if self._tls is not None and (expired := self._tls.expired()):
+            return str(expired)
         if self._index is None:
             return "the export has not found its position yet"
         if self._stalled_s > _MAX_STALLED_S:
@@ -111,7 +120,7 @@ class ExportMonitor(Collector):
                 # A new reader each time, because the export may have moved on to a restored cluster.
                 async with ExchangeReader(nodes, tls=tls, timeout_s=_TIMEOUT_S, prefer_nonvoters=False) as reader:
                     is_up_to_date = await self._poll(reader)
-            except MatchEngineError:
+            except (MatchEngineError, CredentialsError):
                 is_up_to_date = False  # the nodes may be trading where this process cannot reach them
             if is_up_to_date:
                 self._stalled_since_s = None

@@ -16,8 +16,15 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
-from matchengine import BUY, ExchangeClient, UnknownOutcomeError
+from matchengine import BUY, ExchangeClient, ExchangeReader, UnauthenticatedError, UnknownOutcomeError
+from matchengine.cli.exits import Exit, explained
+from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
+from matchengine.export.monitor import ExportMonitor
+from matchengine.gateways.web import outage_watch
+from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.server.keys import KeyFile
+from matchengine.gateways.web.server.server import Settings
 from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import expiry
 from matchengine.replication.auth.contexts import client_context
@@ -184,3 +191,53 @@ async def test_the_metrics_have_both_dates(start):
     lines = (line.split() for line in page.splitlines() if line.startswith("matchengine_certificate"))
     days = {name.split('"')[1]: round((float(value) - time.time()) / 86_400) for name, value in lines}
     assert days == {"node": 100, "authority": 400}
+
+
+async def test_a_command_exits_with_one_code_whenever_its_certificate_has_expired(
+    start, authority, go_to_day, certificates
+):
+    authority.issue(TOM, (), 50)
+    node = await start()
+    async with ExchangeReader(node.config.address, tls=authority.directory / "tom") as reader:
+        await reader.instruments()
+        go_to_day(51)
+        with pytest.raises(UnauthenticatedError) as refused:
+            await reader.instruments()
+
+    def running():
+        raise refused.value
+
+    go_to_day(0)
+    assert explained(running)() == explained(TlsDirectory)(certificates / "ours" / "ended") == Exit.USAGE
+
+
+async def test_an_exporter_publishes_when_its_certificates_expire(authority):
+    tom = authority.directory / "tom"
+    monitor = ExportMonitor()
+    async with monitor.serving(*free_addresses(2), str(tom)):
+        (ends,) = [each for each in monitor.collect() if each.name.endswith("certificate_expiry_timestamp_seconds")]
+    found = read_credentials(tom)
+    published = {sample.labels["certificate"]: sample.value for sample in ends.samples}
+    assert published == {"tls": found.ends_at, "tls-authority": found.authority_ends_at}
+
+
+async def test_a_web_gateway_names_its_expired_certificate_until_the_renewal(
+    start, authority, go_to_day, tmp_path, monkeypatch, caplog
+):
+    monkeypatch.setattr(outage_watch, "_PAUSE_S", 0.01)
+    authority.issue(TOM, (), 50)
+    node = await start()
+    keys = KeyFile(tmp_path / "keys.json")
+    gateway = WebGateway(Settings([node.config.address], keys, tls=str(authority.directory / "tom")))
+    watch = outage_watch.OutageWatch(gateway)
+    reason = "the certificate of admin tom expired"
+    async with contextlib.AsyncExitStack() as stack:
+        stack.push_async_callback(gateway.close)
+        await stack.enter_async_context(watch.running())
+        go_to_day(51)
+        await until(lambda: f"waiting for the cluster: {reason}" in caplog.text)
+        assert reason in await watch.why_not_ready()
+        authority.issue(TOM, (), 100)
+        await until(lambda: "reaches the cluster again" in caplog.text)
+        assert await watch.why_not_ready() == ""
+    assert caplog.text.count("waiting for the cluster: ") == 1
