@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
+import msgspec
 import pytest
 
 from matchengine.replication.raft.messages import Recalled
@@ -82,6 +83,20 @@ def test_the_old_members_in_a_log_that_is_catching_up_settle_nothing(founder):
 
 def test_a_voter_without_a_debt_vouches_for_the_members_in_a_longer_log():
     assert recall_of(a=report(9, has_debt=True), b=report(5)).conclusion() == Recalled(Position(2, 9), 2)
+
+
+@pytest.mark.parametrize(("abandoned", "heard"), [("abnw", "an"), ("aw", "a")], ids=["added", "removed"])
+def test_a_change_that_may_be_abandoned_needs_witnesses_among_the_previous_voters_too(abandoned, heard):
+    deposed = msgspec.structs.replace(report(5, abandoned), previous=members("abw"))
+    recall = recall_of(**dict.fromkeys(heard, deposed))
+    assert (recall.conclusion(), recall.awaited) == (None, ("b",))
+    recall.heard("b", report(25))
+    assert recall.conclusion().debt == (2, 25)
+
+
+def test_the_change_that_adds_the_server_itself_needs_no_further_witness():
+    adding = msgspec.structs.replace(report(9, "abcw"), previous=members("abc"))
+    assert recall_of(a=adding, b=adding).conclusion() == Recalled(Position(2, 9), 2)
 
 
 def test_an_empty_caller_settles_nothing():

@@ -22,7 +22,7 @@ from matchengine.replication.contracts.step_timer import StepTimer
 from matchengine.replication.raft.proposals import ChangeMembership, RefusalReason
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
-from matchengine.replication.raft.types import Index, Position, Role, Server, ServerId, Term
+from matchengine.replication.raft.types import Configuration, Index, Position, Role, Server, ServerId, Term
 from matchengine.util.answers import Answer
 from matchengine.util.histogram import Histogram
 
@@ -106,6 +106,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     followers), ``durable_index`` (the last entry on disk) and, with a metrics port, ``log`` and ``traffic``.
     ``snapshot_fault`` names the field that no snapshot can hold, while the log grows for that reason; else it is empty.
     ``log_fault`` says which files of the log are lost, and the remedy, while they could not be written again.
+    Only the backend ``matchengine`` reports ``previous_configuration``, while the latest may not be committed.
     """
 
     address: str
@@ -120,6 +121,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     traffic: Mapping[ServerId, PeerTraffic] = {}
     snapshot_fault: str = ""
     log_fault: str = ""
+    previous_configuration: Configuration = Configuration()
 
 
 class Listener(Protocol):

@@ -13,6 +13,8 @@ from matchengine.replication.raft.types import SnapshotMeta
 
 #: What is left to do with a node that has lost what it acknowledged.
 REJOIN: Final = "remove this node from the cluster, give it an empty data directory and join it again under a new id"
+#: How many positions of applied entries a node keeps.  They fit into one sector, which a disk writes whole.
+MAX_POSITIONS: Final = 30
 
 
 class SnapshotSink(Protocol):

@@ -20,6 +20,8 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 #: The key that a node adds to HashiCorp Raft's statistics while it has a debt.
 DEBT_KEY: Final = "has_debt"
+#: The key for the configuration before ``latest_configuration``, while that may not be committed.
+PREVIOUS_KEY: Final = "previous_configuration"
 #: Enough for a distant voter's two rounds of questions.
 _RECALL_S: Final = 2.0
 _POLL_S: Final = 0.005
@@ -68,9 +70,14 @@ def report_in(stats: Mapping[str, str]) -> PeerReport | None:
         term = int(stats["term"])
         last_entry = Position(int(stats["last_log_term"]), int(stats["last_log_index"]))
         snapshot = Position(int(stats["last_snapshot_term"]), int(stats["last_snapshot_index"]))
-        members = _SERVER.findall(stats["latest_configuration"])
+        latest = _configuration_in(stats["latest_configuration"])
     except (KeyError, ValueError):
         return CANNOT_TELL
-    servers = tuple(Server(member, address, Suffrage[suffrage.upper()]) for suffrage, member, address in members)
+    previous = _configuration_in(stats.get(PREVIOUS_KEY, ""))
     # HashiCorp Raft's last entry may be older than its snapshot.
-    return PeerReport(term, max(last_entry, snapshot), Configuration(servers), has_debt=DEBT_KEY in stats)
+    return PeerReport(term, max(last_entry, snapshot), latest, DEBT_KEY in stats, previous)
+
+
+def _configuration_in(text: str) -> Configuration:
+    found = _SERVER.findall(text)
+    return Configuration(tuple(Server(name, address, Suffrage[suffrage.upper()]) for suffrage, name, address in found))

@@ -122,9 +122,14 @@ class RaftLog:
             return known == term
         return term <= (self._entries[0].term if self._base_term is None else self._base_term)
 
+    @property
+    def known_committed(self) -> Index:
+        """``commit``, or the index that was applied before the start if that is higher."""
+        return max(self.commit, self._applied_before)
+
     def contradicts_committed(self, index: Index, term: Term) -> bool:
         """Whether a log that has this entry must lack one that is known here to be committed."""
-        committed = max(self.commit, self._applied_before)
+        committed = self.known_committed
         if index <= committed:
             return not self.may_hold(index, term)
         return term < (self.term(committed) or 0)

@@ -76,6 +76,11 @@ class Membership:
         """Whether the latest configuration is known to be committed."""
         return len(self._history) == 1
 
+    def previous(self, committed: Index) -> Configuration:
+        """The configuration before the latest one; empty if the entries up to ``committed`` include the latest."""
+        is_open = len(self._history) > 1 and self.latest_index > committed
+        return self._history[-2][1] if is_open else Configuration()
+
     def knows(self, server_id: ServerId) -> bool:
         """Whether this id is a member; True for any id while this server has no configuration."""
         # A new server cannot tell members from strangers until it has received a log or a snapshot.

@@ -20,19 +20,23 @@ import msgspec
 
 from matchengine.replication.raft.messages import Recalled
 from matchengine.replication.raft.quorum import is_quorum
-from matchengine.replication.raft.types import NO_DEBT, Configuration, Position, Server, ServerId, Term
+from matchengine.replication.raft.types import NO_DEBT, Configuration, Position, Server, ServerId, Suffrage, Term
 
 #: The entry that every founder writes by itself.  A log that ends there has no history.
 _FOUNDING_ENTRY: Final = Position(1, 1)
 
 
 class PeerReport(msgspec.Struct, frozen=True):
-    """What a server says about itself: its term, its last entry, and its latest configuration."""
+    """What a server says about itself: its term, its last entry, and its latest configuration.
+
+    ``previous`` is the configuration before that, unless the server knows that the latest one is committed.
+    """
 
     term: Term
     last: Position
     configuration: Configuration
     has_debt: bool = False
+    previous: Configuration = Configuration()
 
     @property
     def is_witness(self) -> bool:
@@ -93,9 +97,11 @@ class Recall:
         voters = best.configuration.voters()
         if not voters:
             return Recalled(NO_DEBT, 0) if CANNOT_TELL in reports.values() else None
-        others = [voter for voter in voters if voter != self._own_id]
         witnesses = [peer for peer, report in reports.items() if report.is_witness]
-        has_witnesses = is_quorum(witnesses, others)
+        # A deposed leader's change may never be committed, while the previous voters have gone on without it.
+        previous_others = self._others_in(best.previous)
+        has_previous_witnesses = not previous_others or is_quorum(witnesses, previous_others)
+        has_witnesses = has_previous_witnesses and is_quorum(witnesses, self._others_in(best.configuration))
         # Founders have no witness to ask, and must be able to begin with a plain majority.
         is_founding = not self.has_seen_history and is_quorum(reports, voters)
         # If all have answered, there is no more to learn, even if some of them have lost their disks too.
@@ -103,6 +109,9 @@ class Recall:
         if not (has_witnesses or is_founding or have_all_answered):
             return None
         return Recalled(best.last, max(report.term for report in reports.values()))
+
+    def _others_in(self, configuration: Configuration) -> list[ServerId]:
+        return [voter for voter in configuration.voters() if voter != self._own_id]
 
     def _is_vouched_for(self, report: PeerReport) -> bool:
         """Whether a server without a debt stands behind the voters in ``report``.
@@ -116,5 +125,7 @@ class Recall:
         return max(self._reports.values(), key=lambda report: report.last, default=CANNOT_TELL)
 
     def _other_voters(self) -> list[Server]:
-        configuration = self._best().configuration
-        return [each for each in configuration.servers if each.id != self._own_id and configuration.is_voter(each.id)]
+        best = self._best()
+        servers = (*best.previous.servers, *best.configuration.servers)
+        voters = {each.id: each for each in servers if each.suffrage is Suffrage.VOTER}
+        return [voter for voter in voters.values() if voter.id != self._own_id]

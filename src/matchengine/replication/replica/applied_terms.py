@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
+from matchengine.replication.contracts.storage import MAX_POSITIONS
 from matchengine.replication.raft.types import Entry, Position
-from matchengine.replication.storage.applied_file import MAX_POSITIONS
 
 _NOTHING: Final = Position(0, 0)
 

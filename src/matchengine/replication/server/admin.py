@@ -14,10 +14,10 @@ import grpc
 
 from matchengine.errors import NothingNewError, NotLeaderError, RefusedError
 from matchengine.replication.config import check_address, check_reachable
-from matchengine.replication.host.peer_reports import DEBT_KEY
+from matchengine.replication.host.peer_reports import DEBT_KEY, PREVIOUS_KEY
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership, RefusalReason
-from matchengine.replication.raft.types import NO_DEBT, Role, Server
+from matchengine.replication.raft.types import NO_DEBT, Configuration, Role, Server
 from matchengine.replication.server.admin_tokens import Operations, OperationWork
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
@@ -164,7 +164,10 @@ class RaftAdminService(RaftAdminServicer):
         """This node's standing in HashiCorp Raft's words."""
         # Read before the log's end, so that a debt that ends in between cannot vouch for the shorter log.
         has_debt = self._node.group.backend.debt != NO_DEBT
-        stats = stats_of(await self._node.status())
+        status = await self._node.status()
+        stats = stats_of(status)
+        if status.previous_configuration.servers:
+            stats[PREVIOUS_KEY] = _configuration_text(status.previous_configuration)
         if has_debt:
             stats[DEBT_KEY] = "true"
         return pb.StatsResponse(stats=stats)
@@ -277,7 +280,7 @@ def stats_of(status: EngineStatus) -> dict[str, str]:
     return {
         "state": "Shutdown" if status.is_shut_down else _STATE_NAMES[status.role],
         **{key: str(number) for key, number in numbers.items()},
-        "latest_configuration": f"[{' '.join(map(_server_text, status.configuration.servers))}]",
+        "latest_configuration": _configuration_text(status.configuration),
         "last_contact": "0" if status.role is Role.LEADER else _last_contact(status.last_contact_ms),
     }
 
@@ -285,6 +288,10 @@ def stats_of(status: EngineStatus) -> dict[str, str]:
 def _peers(status: EngineStatus) -> int:
     voters = status.configuration.voters()
     return len(voters) - 1 if status.id in voters else 0
+
+
+def _configuration_text(configuration: Configuration) -> str:
+    return f"[{' '.join(map(_server_text, configuration.servers))}]"
 
 
 def _server_text(server: Server) -> str:

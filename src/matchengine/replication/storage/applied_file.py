@@ -17,13 +17,12 @@ from typing import Final
 
 from google_crc32c import extend
 
+from matchengine.replication.contracts.storage import MAX_POSITIONS
 from matchengine.replication.raft.types import Position
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import read_file, replace_file, write_all
 
 FORMAT_VERSION: Final = 1
-#: So many fit into a sector of 512 bytes, which a disk writes whole or not at all.
-MAX_POSITIONS: Final = 30
 _NAME: Final = "applied"
 _MAGIC: Final = b"MEAPPLID"
 _HEADER: Final = struct.Struct("<8sII")  # magic, format version, number of positions; then those, zeros and a CRC32C

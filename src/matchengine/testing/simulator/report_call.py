@@ -50,7 +50,9 @@ class ReportCall:
         if is_another_node or peer.failure is not None:
             self._return(peer.id, None)
         else:
-            self._return(peer.id, PeerReport(core.term, core.log.last, core.membership.latest, core.debt != NO_DEBT))
+            previous = core.membership.previous(core.log.known_committed)
+            report = PeerReport(core.term, core.log.last, core.membership.latest, core.debt != NO_DEBT, previous)
+            self._return(peer.id, report)
 
     def _return(self, source: str, report: PeerReport | None) -> None:
         target = self._sender.id

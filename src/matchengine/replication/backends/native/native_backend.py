@@ -318,6 +318,7 @@ class NativeBackend:
     def status(self, done: Settle[EngineStatus]) -> None:
         """The status of the core, with the times of the disk and of the last contact."""
         server = self.replica.status()
+        core = self.replica.core
         status = EngineStatus(
             **{field: getattr(server, field) for field in ServerStatus.__struct_fields__},
             address=self._config.address,
@@ -331,6 +332,7 @@ class NativeBackend:
             log=None if self._measured is None else self._log_figures(server.peers),
             traffic={} if self._measured is None else self._measured.traffic(server.configuration),
             snapshot_fault=self.replica.snapshot_fault,
+            previous_configuration=core.membership.previous(core.log.known_committed),
             log_fault=self._loss_watch.fault,
         )
         done(status)
