@@ -37,6 +37,7 @@ from matchengine.errors import (
 from matchengine.export.following import last_index
 from matchengine.export.monitor import ExportMonitor
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.cluster_check import latest_of
 from matchengine.replication.client.distances import time_call
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
@@ -348,8 +349,9 @@ async def archive(
             stack.push_async_callback(read_nodes.close)
             feeds = _feeds(settings, reader, FeedNodes(read_nodes, _TIMEOUT_S))
             files = [ArchiveFiles(fs, settings.directory, feed.directory, feed.row_id) for feed in feeds]
-            # The files of a new feed have an empty identity, so any stored identity wins.
-            cluster.id = max(each.cluster for each in files)
+            # The files of a new feed have no identity, and those of an idle one may have one from before a recovery.
+            stored = {each.cluster for each in files} - {""}
+            cluster.id = await latest_of(stored, read_nodes.given, read_nodes.channels)
             await _wait_for_nodes(addresses, tls, cluster)
             archivers = [
                 Archiver(feed, feed_files, settings.every_s, on_progress, on_notice)

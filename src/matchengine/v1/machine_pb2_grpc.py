@@ -258,7 +258,9 @@ class MachineStub(object):
     refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
-    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case. After a
+    recovery, a node also serves calls for its cluster's predecessors, and gives that name in their Cluster.Status, unless
+    the call has the metadata "matchengine-follows-successor".
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.
@@ -323,7 +325,9 @@ class MachineServicer(object):
     refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
-    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case. After a
+    recovery, a node also serves calls for its cluster's predecessors, and gives that name in their Cluster.Status, unless
+    the call has the metadata "matchengine-follows-successor".
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.
@@ -437,7 +441,9 @@ class Machine(object):
     refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
-    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
+    not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case. After a
+    recovery, a node also serves calls for its cluster's predecessors, and gives that name in their Cluster.Status, unless
+    the call has the metadata "matchengine-follows-successor".
 
     A stream ends at its first failure, after the answers to all earlier requests. Later requests of the stream
     have no effect.

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from backend_nodes import Journal
 
 from matchengine.replication.contracts.levels import SUCCESSION, Levels
 from matchengine.replication.raft.types import Configuration, Entry, Server
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.sessions.envelopes import raise_levels_envelope
 from matchengine.replication.sessions.lineage import Lineage
+from matchengine.venue.exchange_machine import RecordedExchange
 
 OLD = Lineage(7)
 
@@ -19,7 +19,7 @@ def members(names):
 
 
 def machine_at(level):
-    machine = SessionMachine(Journal())
+    machine = SessionMachine(RecordedExchange(1))
     machine.apply([Entry(2, 2, data=raise_levels_envelope(Levels(level, 0), 7))])
     return machine
 
@@ -53,7 +53,7 @@ def test_a_later_recovery_with_the_same_members_is_a_new_history():
 
 
 def test_a_snapshot_keeps_the_lineage():
-    machine, restored = machine_at(SUCCESSION), SessionMachine(Journal())
+    machine, restored = machine_at(SUCCESSION), SessionMachine(RecordedExchange(1))
     old = machine.cluster_id
     machine.become_successor(9, members("a"))
     restored.restore(machine.snapshot())

@@ -119,7 +119,10 @@ async def replacement_of(addresses: Sequence[str], channels: Channels) -> str:
 
 
 async def follow_successor(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
-    """Ask the nodes, and continue with the successor of the client's cluster if it is time; returns their statuses."""
+    """Ask the nodes, and continue with the successor of the client's cluster if it is time.
+
+    Returns their statuses.  Lost nodes that have returned to a predecessor count as down, so that nobody goes back.
+    """
     cluster = channels.cluster
     own = cluster.id
     found = await _statuses_at(addresses, channels)
@@ -129,7 +132,7 @@ async def follow_successor(addresses: Sequence[str], channels: Channels) -> dict
         text = "cluster %(old)s was recovered from a lost majority; continuing with its successor %(new)s"
         logger.warning(text, {"old": own, "new": successor})
         cluster.id = successor
-    return found
+    return {address: status for address, status in found.items() if status.cluster_id not in cluster.predecessors}
 
 
 def _successor_in(statuses: Collection[StatusResponse], own: str) -> str:
@@ -140,6 +143,15 @@ def _successor_in(statuses: Collection[StatusResponse], own: str) -> str:
     successors = {status.cluster_id for status in statuses if own in status.predecessors}
     still_runs = any(status.cluster_id == own for status in statuses)
     return successors.pop() if len(successors) == 1 and not still_runs else ""
+
+
+async def latest_of(identities: set[str], addresses: Sequence[str], channels: Channels) -> str:
+    """The one of ``identities`` that has succeeded all the others, if a node says so; else any, or ``""`` for none."""
+    if len(identities) > 1:
+        for status in await asyncio.gather(*map(channels.try_status, addresses)):
+            if status is not None and identities - {*status.predecessors} == {status.cluster_id}:
+                return status.cluster_id
+    return max(identities, default="")
 
 
 async def _statuses_at(

@@ -1,6 +1,6 @@
 """Whether a node still has the history that a subscriber has received.
 
-A recovery from a lost majority keeps the identity of the cluster, but may drop the end of its log.  New entries then
+Subscribers continue through a recovery from a lost majority, but that may drop the end of the log.  New entries then
 get the same indexes and sequences, so a position alone cannot tell.  A landmark can: a node that has the last record
 that was received, with the same time, also has everything before it.
 
