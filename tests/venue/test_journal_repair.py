@@ -511,10 +511,12 @@ async def test_a_node_stops_when_it_cannot_write_its_journal_and_loses_nothing(v
     node = await venue.start("a")
     await venue.trade()
     shutil.move(venue.directory / "a/journal", venue.directory / "away")
+    (venue.directory / "a/journal").touch()  # a directory that is only gone would be made again
     with pytest.raises(StoppedError):
         await venue.snapshot()
-    with pytest.raises(StorageError, match=r"journal.*check the disk"):
+    with pytest.raises(StorageError, match=r"journal.*move it away"):
         await node.wait_stopped()
+    (venue.directory / "a/journal").unlink()
     shutil.move(venue.directory / "away", venue.directory / "a/journal")
     await venue.start("a")
     await venue.has_everything("a")
