@@ -219,8 +219,7 @@ async def test_an_old_copy_loses_nothing_in_silence(nodes, engine, is_compacted)
         await trio.start("bc")
         await trio.compact()
     await trio.start("a")
-    found_by = "is committed here with term" if is_compacted else ""
-    await trio.halts("a", f"{found_by}.*lacks entries that node a has applied.* peers.json")
+    await trio.halts("a", "lacks entries that node a has applied.* peers.json")
     if is_compacted and engine == "hashicorp":
         return  # that library has replaced its log by then
     await trio.stop("bc")
@@ -230,6 +229,29 @@ async def test_an_old_copy_loses_nothing_in_silence(nodes, engine, is_compacted)
     assert trio.have(b"0", b"19")
     await trio.stop("a")
     await trio.start("a")
+
+
+@pytest.mark.ci
+async def test_an_old_copy_that_elects_a_second_leader_of_one_term_is_noticed(nodes):
+    """Only the stamps tell these histories apart: Raft's consistency check passes."""
+    trio = await Trio(nodes).found()
+    await trio.stop("abc")
+    shutil.copytree(nodes.directory / "b", nodes.directory / "copy", ignore=shutil.ignore_patterns("run"))
+
+    async def write_with_leader_b(other):
+        await trio.start(other, timing=Timing("test", 10, 30, 60_000, 60_000, 60_000, 10))  # it never stands
+        await trio.start("b")
+        await trio.write(*[other.encode()] * 5)
+        await trio.settle()
+        return trio.running["b"].term
+
+    first_term = await write_with_leader_b("a")
+    await trio.stop("a")
+    await trio.wipe("b")
+    (nodes.directory / "copy").rename(nodes.directory / "b")
+    assert await write_with_leader_b("c") == first_term
+    await trio.start("a")
+    await trio.halts("a", "has had two leaders")
 
 
 @pytest.mark.ci

@@ -9,12 +9,27 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, Protocol
 
-from matchengine.replication.raft.types import SnapshotMeta
+import msgspec
+
+from matchengine.replication.raft.types import Index, Position, SnapshotMeta, Term
 
 #: What is left to do with a node that has lost what it acknowledged.
 REJOIN: Final = "remove this node from the cluster, give it an empty data directory and join it again under a new id"
-#: How many positions of applied entries a node keeps.  They fit into one sector, which a disk writes whole.
-MAX_POSITIONS: Final = 30
+#: How many applied entries a node keeps as an outline of its history, which has two for each term.
+MAX_OUTLINE: Final = 60
+
+
+class AppliedEntry(msgspec.Struct, frozen=True):
+    """An entry in that outline.  ``stamp`` is its ``appended_at``, or 0 if that is not known."""
+
+    term: Term
+    index: Index
+    stamp: int = 0
+
+    @property
+    def position(self) -> Position:
+        """Its term and index."""
+        return Position(self.term, self.index)
 
 
 class SnapshotSink(Protocol):

@@ -3,18 +3,19 @@
 Raft promises that every leader has all committed entries.  That promise fails when a node starts from an old copy of
 its directory, which no rule can prevent.  The node that still has the entries is then the only one that can tell.
 
-The backend compares a leader's entries with the applied ones.  A snapshot has no entries to compare, so this module
-compares the two nodes' :class:`~replica.applied_terms.AppliedTerms` before it is installed.
+The backend compares a leader's entries with the applied ones.  That misses a snapshot, which has no entries, and a
+second leader of the same term.  So this module also compares the outlines of :mod:`~replica.applied_terms`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
-from typing import Final, Protocol
+from collections.abc import Callable, Coroutine
+from typing import Any, Final, Protocol
 
 from matchengine.replication.backends.choose import NodeBackend
+from matchengine.replication.contracts.storage import AppliedEntry
 from matchengine.replication.host.peer_calls import LocalMember, ask_status
 from matchengine.replication.raft.types import Position, Server
 from matchengine.replication.storage.applied_file import write_applied
@@ -30,6 +31,9 @@ _ASK_S: Final = 3.0
 class _Member(LocalMember, Protocol):
     backend: NodeBackend
 
+    @property
+    def leader_id(self) -> str: ...
+
 
 class AppliedWatch:
     """``halt(message)`` stops ``node`` for good."""
@@ -41,6 +45,7 @@ class AppliedWatch:
         self._writing = asyncio.Lock()
         self._has_failed = False
         self._comparisons: set[asyncio.Task[None]] = set()
+        self._following: asyncio.Task[None] | None = None
 
     async def keep_writing(self) -> None:
         """Runs beside the node, until cancelled.  No write of the log waits for this file."""
@@ -57,18 +62,18 @@ class AppliedWatch:
     async def _write(self) -> None:
         backend = self._node.backend
         async with self._writing:
-            positions = backend.applied_terms.positions
-            if not positions or positions[-1] == self._written:
+            outline = backend.applied_terms.outline
+            if not outline or outline[-1].position == self._written:
                 return
             try:
-                await asyncio.to_thread(write_applied, backend.data_dir, positions)
+                await asyncio.to_thread(write_applied, backend.data_dir, outline)
             except OSError as error:
                 if not self._has_failed:
                     text = "node %(node)s cannot record which entries it has applied, and tries again: %(error)s"
                     logger.warning(text, {"node": self._node.config.id, "error": error})
                 self._has_failed = True
             else:
-                self._written = positions[-1]
+                self._written = outline[-1].position
                 self._has_failed = False
 
     def contradicted(self, difference: str) -> None:
@@ -85,22 +90,44 @@ class AppliedWatch:
 
     def vet_leader(self, leader: Server, proceed: Callable[[], None]) -> None:
         """See :class:`contracts.backend.Listener`."""
-        own = self._node.backend.applied_terms.last
-        if not own.index or not leader.address:
+
+        async def vet() -> None:
+            if await self._compare(leader) is not None:
+                proceed()
+
+        if self._node.backend.applied_terms.last.index and leader.address:
+            self._begin(vet())
+        else:
             proceed()
-            return
-        comparison = asyncio.create_task(self._compare(own, leader, proceed))
+
+    def leader_found(self, leader: Server) -> None:
+        """Compare with a new leader while its entries are taken, because waiting would delay every failover."""
+        if self._following is not None:
+            self._following.cancel()
+        self._following = self._begin(self._compare_until_passed(leader))
+
+    def _begin(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        comparison = asyncio.create_task(work)
         self._comparisons.add(comparison)
         comparison.add_done_callback(self._comparisons.discard)
+        return comparison
 
-    async def _compare(self, own: Position, leader: Server, proceed: Callable[[], None]) -> None:
-        status = await ask_status(self._node.links.to(leader).urgent, _ASK_S)
-        if status is not None and status.id == leader.id:
-            for each in status.applied_terms:
-                if own.contradicts(Position(each.term, each.index)):
-                    self.contradicted(
-                        f"entry {own.index} is committed here with term {own.term}, but leader {leader.id} has "
-                        f"entry {each.index} with term {each.term}"
-                    )
-                    return
-        proceed()
+    async def _compare_until_passed(self, leader: Server) -> None:
+        """A leader that has applied less than this node may still commit other entries in their places."""
+        own_index = self._node.backend.applied_terms.last.index
+        while own_index and self._node.leader_id == leader.id:
+            outline = await self._compare(leader)
+            if not outline or outline[-1].index >= own_index:
+                return
+            await asyncio.sleep(_WRITE_EVERY_S)
+
+    async def _compare(self, leader: Server) -> list[AppliedEntry] | None:
+        """The leader's outline, which is empty if it tells none; None if that has stopped this node."""
+        status = await ask_status(self._node.links.to(leader).urgent, _ASK_S, with_outline=True)
+        if status is None or status.id != leader.id:
+            return []
+        outline = [AppliedEntry(each.term, each.index, each.stamp) for each in status.applied_outline]
+        if difference := self._node.backend.applied_terms.difference(outline):
+            self.contradicted(f"leader {leader.id} {difference}")
+            return None
+        return outline

@@ -239,6 +239,8 @@ class Group:
             self._logged_leader = (state.term, state.leader_id)
             text = "node %(node)s follows %(leader)s at %(address)s in term %(term)d"
             logger.info(text, {**fields, "leader": state.leader_id, "address": state.leader_address})
+            if state.leader_address:
+                self._applied_watch.leader_found(Server(state.leader_id, state.leader_address))
 
     def _set_leading(self, leading: bool) -> None:
         if leading is not self._leading:

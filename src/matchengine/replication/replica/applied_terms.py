@@ -1,7 +1,10 @@
-"""An outline of the history that a node has applied: where each term began, and the last entry.
+"""An outline of the history that a node has applied: where each term began, its first command, and the last entry.
 
 It outlasts the entries themselves, which compaction drops.  So two nodes can compare their histories even if one of
 them can offer the other nothing but a snapshot.
+
+Terms alone do not always tell.  A node that starts from an old copy has forgotten its vote, and may help to elect a
+second leader of the same term.  That leader's entries pass Raft's consistency check, but they have other time stamps.
 """
 
 from __future__ import annotations
@@ -10,40 +13,59 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
-from matchengine.replication.contracts.storage import MAX_POSITIONS
-from matchengine.replication.raft.types import Entry, Position
+from matchengine.replication.contracts.storage import MAX_OUTLINE, AppliedEntry
+from matchengine.replication.raft.types import Entry, EntryType, Position
 
 _NOTHING: Final = Position(0, 0)
 
 
 class AppliedTerms:
-    """Continues the :attr:`positions` of the node's last run."""
+    """Continues the :attr:`outline` of the node's last run."""
 
-    def __init__(self, positions: Sequence[Position] = ()) -> None:
-        #: The first applied entry that is known of each of the latest terms.
-        self._starts = deque(positions[:-1], maxlen=MAX_POSITIONS - 1)
+    def __init__(self, outline: Sequence[AppliedEntry] = ()) -> None:
+        #: Of each of the latest terms, the first entry and the first stamped command that this node has applied.
+        self._firsts = deque(outline[:-1], maxlen=MAX_OUTLINE - 1)
         #: The newest entry that was ever applied, also before the start; term and index are 0 if there is none.
-        self.last = positions[-1] if positions else _NOTHING
+        self.last = outline[-1].position if outline else _NOTHING
 
     @property
-    def positions(self) -> tuple[Position, ...]:
-        """The start of each term, and then the last entry; empty if nothing was applied."""
-        return (*self._starts, self.last) if self.last.index else ()
+    def outline(self) -> tuple[AppliedEntry, ...]:
+        """The first entries of the terms, and then the last entry; empty if nothing was applied."""
+        return (*self._firsts, AppliedEntry(*self.last)) if self.last.index else ()
+
+    @property
+    def _has_stamp(self) -> bool:
+        """Whether the outline has a stamp of the last term."""
+        return bool(self._firsts and self._firsts[-1].stamp)
 
     def note_entries(self, entries: Sequence[Entry]) -> None:
         """These entries have been applied."""
         stays_in_term = entries[0].term == entries[-1].term == self.last.term
-        for entry in entries[-1:] if stays_in_term else entries:
-            self.note(Position(entry.term, entry.index))
+        for entry in entries[-1:] if stays_in_term and self._has_stamp else entries:
+            # Only the stamps of commands are sure to be the same on all nodes, because the state depends on them.
+            stamp = entry.appended_at if entry.type is EntryType.COMMAND else 0
+            self.note(Position(entry.term, entry.index), stamp)
 
-    def note(self, position: Position) -> None:
+    def note(self, position: Position, stamp: int = 0) -> None:
         """The state machine has reached ``position``, by an entry or by a snapshot."""
         if position.contradicts(self.last):
             # A version that keeps no outline has run in between, and has followed another history.
-            self._starts.clear()
+            self._firsts.clear()
             self.last = _NOTHING
         if position.index <= self.last.index:
             return  # the log is replayed after a start
-        if position.term > self.last.term:
-            self._starts.append(position)
+        is_first_stamp = stamp > 0 and not self._has_stamp
+        if position.term > self.last.term or is_first_stamp:
+            self._firsts.append(AppliedEntry(*position, max(stamp, 0)))
         self.last = position
+
+    def difference(self, other: Sequence[AppliedEntry]) -> str:
+        """How another node's outline shows a different history; ``""`` if it does not."""
+        stamps = {each.position: each.stamp for each in self._firsts if each.stamp}
+        for each in other:
+            if self.last.contradicts(each.position):
+                own = f"entry {self.last.index} is committed here with term {self.last.term}"
+                return f"has entry {each.index} with term {each.term}, but {own}"
+            if each.stamp and stamps.get(each.position, each.stamp) != each.stamp:
+                return f"has another entry {each.index} than this node, because term {each.term} has had two leaders"
+        return ""

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 import grpc
+from msgspec.structs import asdict
 
 from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.admission.memory_limit import resident_bytes
@@ -97,7 +98,7 @@ class ClusterService(ClusterServicer):
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         watch = self._node.progress_watch
         stalls = watch.stalls(status)
-        applied_terms = self._node.group.backend.applied_terms
+        outline = self._node.group.backend.applied_terms.outline if request.applied_outline else ()
         return cluster_pb2.StatusResponse(
             id=status.id,
             address=status.address,
@@ -134,7 +135,7 @@ class ClusterService(ClusterServicer):
             earlier_commit_index=watch.earlier_commit_index,
             slow_transfers=_slow_transfers(stalls),
             awaited_voters=self._node.group.recalling.awaited,
-            applied_terms=[cluster_pb2.LogPosition(term=term, index=index) for term, index in applied_terms.positions],
+            applied_outline=[cluster_pb2.AppliedEntry(**asdict(each)) for each in outline],
             log_fault=status.log_fault,
             predecessors=self._node.group.predecessors,
         )

@@ -17,18 +17,17 @@ from typing import Final
 
 from google_crc32c import extend
 
-from matchengine.replication.contracts.storage import MAX_POSITIONS
-from matchengine.replication.raft.types import Position
+from matchengine.replication.contracts.storage import MAX_OUTLINE, AppliedEntry
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.files import read_file, replace_file, write_all
 
 FORMAT_VERSION: Final = 1
 _NAME: Final = "applied"
 _MAGIC: Final = b"MEAPPLID"
-_HEADER: Final = struct.Struct("<8sII")  # magic, format version, number of positions; then those, zeros and a CRC32C
-_POSITION: Final = struct.Struct("<QQ")  # term, index
+_HEADER: Final = struct.Struct("<8sII")  # magic, format version, number of entries; then those, zeros and a CRC32C
+_ENTRY: Final = struct.Struct("<QQQ")  # term, index, stamp
 _CHECKSUM: Final = struct.Struct("<I")
-_CHECKED_BYTES: Final = _HEADER.size + MAX_POSITIONS * _POSITION.size
+_CHECKED_BYTES: Final = _HEADER.size + MAX_OUTLINE * _ENTRY.size
 
 
 def has_applied(directory: Path) -> bool:
@@ -36,8 +35,8 @@ def has_applied(directory: Path) -> bool:
     return os.path.exists(directory / _NAME)
 
 
-def read_applied(data_dir: DataDir) -> tuple[Position, ...]:
-    """The positions that were last written, oldest first; none if the file cannot be used.  Blocks."""
+def read_applied(data_dir: DataDir) -> tuple[AppliedEntry, ...]:
+    """The outline that was last written, oldest entry first; empty if the file cannot be used.  Blocks."""
     try:
         data = read_file(data_dir.fs, data_dir.path / _NAME, _CHECKED_BYTES + _CHECKSUM.size)
     except OSError:
@@ -48,13 +47,14 @@ def read_applied(data_dir: DataDir) -> tuple[Position, ...]:
     magic, version, count = _HEADER.unpack_from(checked)
     if magic != _MAGIC or version != FORMAT_VERSION:
         return ()
-    return tuple(map(Position._make, _POSITION.iter_unpack(checked[_HEADER.size :])))[:count]
+    return tuple(AppliedEntry(*fields) for fields in _ENTRY.iter_unpack(checked[_HEADER.size :]))[:count]
 
 
-def write_applied(data_dir: DataDir, positions: Sequence[Position]) -> None:
-    """Replace the positions; durable on return.  Blocks, and raises OSError."""
-    header = _HEADER.pack(_MAGIC, FORMAT_VERSION, len(positions))
-    checked = (header + b"".join(_POSITION.pack(*position) for position in positions)).ljust(_CHECKED_BYTES, b"\0")
+def write_applied(data_dir: DataDir, outline: Sequence[AppliedEntry]) -> None:
+    """Replace the outline; durable on return.  Blocks, and raises OSError."""
+    header = _HEADER.pack(_MAGIC, FORMAT_VERSION, len(outline))
+    entries = b"".join(_ENTRY.pack(each.term, each.index, each.stamp) for each in outline)
+    checked = (header + entries).ljust(_CHECKED_BYTES, b"\0")
     record = checked + _CHECKSUM.pack(extend(0, checked))
     fs = data_dir.fs
     path = data_dir.path / _NAME

@@ -29,13 +29,13 @@ class AppliedHint:
 
     def is_contradicted_by(self, leader: AppliedHint) -> bool:
         """Whether the node would stop rather than take a snapshot from ``leader``."""
-        return any(self.terms.last.contradicts(position) for position in leader.terms.positions)
+        return bool(self.terms.difference(leader.terms.outline))
 
     def _write(self) -> None:
         if self.terms.last == self._written:
             self._later(_WRITE_EVERY_S, self._write)
         else:
-            work = partial(write_applied, self._data_dir, self.terms.positions)
+            work = partial(write_applied, self._data_dir, self.terms.outline)
             self._worker.write(work, partial(self._finished, self.terms.last))
 
     def _finished(self, last: Position, failure: Failure | None) -> None:
