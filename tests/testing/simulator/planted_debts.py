@@ -49,7 +49,9 @@ DEBTS = (
                                                                "else HardState().debt"}),
             WIPES, habits=slow_catch_up, seed=11),
     Planted("one witness is enough", "", "kept promises",
-            edited(Recall.conclusion, {"is_quorum(witnesses, others)": "bool(witnesses)"}),
+            edited(Recall.conclusion, {
+                "has_previous_witnesses and is_quorum(witnesses, self._others_in(best.configuration))": "witnesses",
+            }),
             WIPES, habits=forgetful, saying="neither holds nor owes", seed=7),
     Planted("a node without data counts as a witness", "", "kept promises",
             replaced(PeerReport, "is_witness", property(lambda _report: True)),

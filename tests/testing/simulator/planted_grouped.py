@@ -20,7 +20,7 @@ compressing = like(grouping, library_levels=(COMPRESSED_COMMANDS,), group_limits
 
 GROUPED = (
     # --- the entry ---
-    Planted("the commands of an entry are executed backwards", "", "own answers",
+    Planted("the commands of an entry are executed backwards", "", "living sessions",
             edited(GroupedExecution.step, {
                 "commands[place]": "commands[-1 - place]",
                 "self._begin(command, place)": "self._begin(command, len(commands) - 1 - place)",
