@@ -43,6 +43,7 @@ class RecordedFeed(ArchivedFeed):
     row_id = "trade_id"
     known_from = 0
     cluster = "a" * 16
+    predecessors = ()
 
     def __init__(self, seed=0):
         super().__init__(None, "ACME", None)

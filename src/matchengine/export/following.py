@@ -119,8 +119,8 @@ async def journal_after(
 async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bool:
     """Whether the reader's cluster has what was exported last.
 
-    Its identity does not tell: a cluster without one gets it from a restore as from an upgrade, and a recovery from a
-    lost majority keeps it.
+    Its identity does not tell: a cluster without one gets it from a restore as from an upgrade, and a reader continues
+    through a recovery from a lost majority.
     """
     try:
         await _landmark_of(reader, position)

@@ -8,7 +8,7 @@ import logging
 import shutil
 
 import pytest
-from backend_nodes import Journal
+from backend_nodes import TIMING, Journal
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
@@ -80,7 +80,7 @@ class Trio:
         """Leave the leader with nothing but a snapshot for a node that is down."""
         await self.settle()
         # A leader keeps entries for a follower until that has been silent for an election timeout, which may widen.
-        await asyncio.sleep(6 * QUICK.election_timeout_ms / 1000)
+        await asyncio.sleep(6 * self.settings["timing"].election_timeout_ms / 1000)
         for node in self.running.values():
             await node.snapshot()
 
@@ -191,7 +191,7 @@ async def test_a_wiped_founder_stops_also_if_its_old_member_starts_while_it_is_b
 async def test_a_founder_with_its_data_and_its_flag_restarts_as_a_member(nodes):
     trio = await Trio(nodes).found()
     await trio.stop("a")
-    # As if it had crashed between adding a member and recording that.
+    # As if an older version had added the members.
     node_file = nodes.directory / "a" / "node.json"
     node_file.write_text(json.dumps(json.loads(node_file.read_text()) | {"lone_founder": True}))
     await trio.write(b"meanwhile")
@@ -202,11 +202,11 @@ async def test_a_founder_with_its_data_and_its_flag_restarts_as_a_member(nodes):
 
 @pytest.mark.ci
 @pytest.mark.parametrize("is_compacted", [False, True], ids=["entries", "only a snapshot"])
-async def test_an_old_copy_loses_nothing_in_silence(nodes, engine, is_compacted):
-    trio = await Trio(nodes, **({"trailing_entries": 0} if is_compacted else {})).found()
-    await trio.stop("bc")
-    shutil.copytree(nodes.directory / "b", nodes.directory / "copy", ignore=shutil.ignore_patterns("run"))
-    await trio.start("b")
+async def test_an_old_copy_loses_nothing_in_silence(nodes, is_compacted):
+    trio = await Trio(nodes, timing=TIMING, **({"trailing_entries": 0} if is_compacted else {})).found()
+    await trio.stop("c")
+    # While b runs, so that a keeps its term.  With a later one, a would lead again, and stop the others instead.
+    shutil.copytree(nodes.directory / "b", nodes.directory / "copy", ignore=shutil.ignore_patterns("run", "*.tmp"))
     await trio.write(*(b"%d" % number for number in range(20)))
     await trio.settle()
     await trio.stop("ab")
@@ -220,8 +220,6 @@ async def test_an_old_copy_loses_nothing_in_silence(nodes, engine, is_compacted)
         await trio.compact()
     await trio.start("a")
     await trio.halts("a", "lacks entries that node a has applied.* peers.json")
-    if is_compacted and engine == "hashicorp":
-        return  # that library has replaced its log by then
     await trio.stop("bc")
     trio.force_alone("a")
     await trio.start("a")

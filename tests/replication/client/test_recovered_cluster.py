@@ -23,10 +23,11 @@ from matchengine import (
 from matchengine.errors import StorageError
 from matchengine.replication.client import cluster_check
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.command_queue import rolled_back
+from matchengine.replication.client.command_queue import ending_of, rolled_back
 from matchengine.replication.contracts.levels import SUCCESSION, Levels
 from matchengine.replication.host import host
 from matchengine.replication.raft.proposals import ChangeKind
+from matchengine.replication.sessions import SessionStatus
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.v1.cluster_pb2 import StatusResponse
 
@@ -131,6 +132,14 @@ async def test_a_rollback_that_no_caller_has_waited_for_is_raised_by_the_next_ca
         client.session.driver.end(rolled_back("as a keep-alive finds it,"))
         with pytest.raises(SessionRolledBackError):
             await buy(client, 2)
+        await buy(client, 2)
+
+
+async def test_a_forgotten_session_that_began_after_the_recovery_was_not_rolled_back(nodes):
+    node = await recover(nodes, await found(nodes))
+    async with ExchangeClient(node.config.address) as client:
+        await buy(client, 1)
+        client.session.driver.end(ending_of(SessionStatus.UNKNOWN_SESSION))
         await buy(client, 2)
 
 

@@ -110,7 +110,7 @@ async def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(fo
         ("..b", ""),
     ],
 )
-async def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
+async def test_a_replacement_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
     """The client's cluster is a.  A node is down (-), has no identity (.), or answers for a cluster."""
 
     async def try_status(_channels, address, *_):
@@ -119,7 +119,7 @@ async def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none
 
     monkeypatch.setattr(Channels, "try_status", try_status)
     channels = Channels(cluster=ClusterIdentity("a" * 16))
-    assert await cluster_check.successor_of([*map(str, range(len(nodes)))], channels) == successor * 16
+    assert await cluster_check.replacement_of([*map(str, range(len(nodes)))], channels) == successor * 16
 
 
 async def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(found):

@@ -260,7 +260,7 @@ def logged(caplog, *fields):
     return [tuple(record.args[field] for field in fields) for record in caplog.records]
 
 
-def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog):
+async def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog):
     caplog.set_level("INFO")
     watched = node(tmp_path, Counter())
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 4, "", ""))

@@ -99,6 +99,12 @@ def test_the_change_that_adds_the_server_itself_needs_no_further_witness():
     assert recall_of(a=adding, b=adding).conclusion() == Recalled(Position(2, 9), 2)
 
 
+def test_a_caller_that_cannot_be_called_back_is_named():
+    recall = Recall("w")
+    recall.called_by(Server("a", "unreachable:1"))
+    assert (recall.conclusion(), recall.awaited, recall.is_founding) == (None, ("a",), False)
+
+
 def test_an_empty_caller_settles_nothing():
     assert recall_of(a=EMPTY).conclusion() is None
 

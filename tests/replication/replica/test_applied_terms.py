@@ -27,7 +27,9 @@ def applied(entries):
 
 
 ENTRIES = history(1, 2, 2, 2, 5, 5)
-OUTLINE = tuple(AppliedEntry(*each) for each in [(1, 1), (2, 2), (2, 3, 103), (5, 5), (5, 6, 106), (5, 6)])
+OUTLINE = tuple(
+    AppliedEntry(*each) for each in [(1, 1), (1, 1), (2, 2), (2, 3, 103), (2, 4), (5, 5), (5, 6, 106), (5, 6)]
+)
 
 
 @pytest.fixture
@@ -38,7 +40,7 @@ def data_dir(tmp_path):
 
 
 @pytest.mark.parametrize("batch", [1, 2, 4, 6])
-def test_it_has_the_first_entry_and_the_first_command_of_each_term_and_the_last_entry(batch):
+def test_it_has_the_first_entry_the_first_command_and_the_last_entry_of_each_term(batch):
     terms = AppliedTerms()
     assert terms.outline == ()
     for start in range(0, len(ENTRIES), batch):
@@ -72,7 +74,12 @@ def test_a_command_that_an_old_peer_has_passed_on_without_its_stamp_is_no_differ
 
 @pytest.mark.parametrize(
     ("other", "words"),
-    [(history(1, 2, 2, 6, 6, 6, 6), "has entry 4 with term 6"), (history(1, 2, 2, clock=200), "has had two leaders")],
+    [
+        (history(1, 2, 2, 6, 6, 6, 6), "has entry 4 with term 6"),
+        (history(1, 2, 2, clock=200), "has had two leaders"),
+        (history(1, 2, 2, 2, 4, 4, 4, 5, 5), "has entry 5 with term 4"),
+        (history(1, 2, 2, 2, 2, 2, 2, 5), "has entry 7 with term 2"),
+    ],
 )
 def test_another_history_differs_by_its_terms_or_by_its_stamps(other, words):
     assert words in applied(ENTRIES).difference(applied(other).outline)

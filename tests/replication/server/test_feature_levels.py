@@ -297,7 +297,7 @@ async def test_without_sessions_there_are_no_levels(node):
 
 
 @pytest.mark.parametrize(
-    ("begin_at", "words"), [(Levels(9, 0), f"9.0 is above {NEWEST}"), (Levels(0, 1), f"0.1 is above {NEWEST}")]
+    ("begin_at", "words"), [(Levels(99, 0), f"99.0 is above {NEWEST}"), (Levels(0, 1), f"0.1 is above {NEWEST}")]
 )
 def test_a_founder_begins_at_no_level_that_it_cannot_execute(node, begin_at, words):
     with pytest.raises(ValueError, match=f"feature_level: {words}"):

@@ -17,6 +17,7 @@ from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.types import Listing, Side
 from matchengine.replication.admission.quotas import Subscriptions
 from matchengine.replication.raft.types import Entry
+from matchengine.replication.sessions.lineage import Lineage
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import journal_pb2 as pb
@@ -169,9 +170,11 @@ async def test_a_page_of_another_cluster_is_refused_by_name(journal, failing):
         trade(exchange, 1, 100)
         query, machine = pb.TradeQuery(symbol="ACME"), exchange.nodes[0].machine
         for identity in (0, 0xA):  # a cluster that gets its identity keeps its positions
-            machine._identity = identity
+            machine._lineage = Lineage(identity)
             query.paging.after = (await stub.Trades(query)).next
-        machine._identity = 0xB
+        machine._lineage = Lineage(0xC, predecessors=(0xA,))  # and so does one that is recovered
+        await stub.Trades(query)
+        machine._lineage = Lineage(0xB)
         text, _ = await failing(stub.Trades(query), grpc.StatusCode.FAILED_PRECONDITION)
         assert "a position in cluster 000000000000000a, and the node is of cluster 000000000000000b" in text
 

@@ -214,8 +214,10 @@ class SessionCalls(Calls):
         self._name = name
         #: Why the last attempt to open a session has failed, if the node has said it.
         self.open_failure = ""
-        #: The library level of the last leader that was found.
+        #: The library level and the cluster of the last leader that was found, and the cluster of the session.
         self._library_level = 0
+        self._leader_cluster = ""
+        self._opened_in = ""
         #: The id of a session that has to be closed before the next one is opened, or 0.
         self.replaced_id = 0
         #: The calls that open a session.  They outlive :meth:`cancel`, because only their answer has the id to close.
@@ -229,17 +231,18 @@ class SessionCalls(Calls):
             raise too_old(address)
         if is_leader(status):
             self._library_level = status.active_levels.library
+            self._leader_cluster = status.cluster_id
         return True
 
     @property
     def may_have_rolled_back(self) -> bool:
         """Whether a recovery is the likely reason if the cluster knows nothing of a session that it has served.
 
-        From level 1 on, a cluster remembers why its recent sessions have ended.  From level 9 on, it also says whether
-        it was ever recovered.
+        From level 1 on, a cluster remembers why its recent sessions have ended.  From level 9 on, its identity also
+        tells whether it was recovered since the session was opened.
         """
         if self._library_level >= SUCCESSION:
-            return bool(self.channels.cluster.predecessors)
+            return bool(self.channels.cluster.predecessors) and self._opened_in != self._leader_cluster
         return self._library_level >= SESSION_RULES
 
     def error_for(self, cause: BaseException) -> MatchEngineError:
@@ -251,6 +254,7 @@ class SessionCalls(Calls):
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
+        self._opened_in = self._leader_cluster
         self._openings = [each for each in self._openings if not each.done() or _session_of(each)]
         self._openings.append(opening := asyncio.create_task(self._open(address)))
 

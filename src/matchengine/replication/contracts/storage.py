@@ -15,8 +15,8 @@ from matchengine.replication.raft.types import Index, Position, SnapshotMeta, Te
 
 #: What is left to do with a node that has lost what it acknowledged.
 REJOIN: Final = "remove this node from the cluster, give it an empty data directory and join it again under a new id"
-#: How many applied entries a node keeps as an outline of its history, which has two for each term.
-MAX_OUTLINE: Final = 60
+#: How many applied entries a node keeps as an outline of its history, which has three for each term.
+MAX_OUTLINE: Final = 90
 
 
 class AppliedEntry(msgspec.Struct, frozen=True):

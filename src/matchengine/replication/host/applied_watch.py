@@ -16,10 +16,13 @@ from typing import Any, Final, Protocol
 
 from matchengine.replication.backends.choose import NodeBackend
 from matchengine.replication.contracts.storage import AppliedEntry
-from matchengine.replication.host.peer_calls import LocalMember, ask_status
+from matchengine.replication.host.peer_calls import LocalMember, is_unimplemented
 from matchengine.replication.raft.types import Position, Server
 from matchengine.replication.storage.applied_file import write_applied
+from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.util.shielding import shield
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 logger = logging.getLogger(__name__)
 
@@ -92,7 +95,7 @@ class AppliedWatch:
         """See :class:`contracts.backend.Listener`."""
 
         async def vet() -> None:
-            if await self._compare(leader) is not None:
+            if not self._halts_for(leader, await self._ask_outline(leader) or []):
                 proceed()
 
         if self._node.backend.applied_terms.last.index and leader.address:
@@ -116,18 +119,29 @@ class AppliedWatch:
         """A leader that has applied less than this node may still commit other entries in their places."""
         own_index = self._node.backend.applied_terms.last.index
         while own_index and self._node.leader_id == leader.id:
-            outline = await self._compare(leader)
-            if not outline or outline[-1].index >= own_index:
-                return
+            outline = await self._ask_outline(leader)
+            if outline is not None:
+                has_passed = not outline or outline[-1].index >= own_index
+                if self._halts_for(leader, outline) or has_passed:
+                    return
             await asyncio.sleep(_WRITE_EVERY_S)
 
-    async def _compare(self, leader: Server) -> list[AppliedEntry] | None:
-        """The leader's outline, which is empty if it tells none; None if that has stopped this node."""
-        status = await ask_status(self._node.links.to(leader).urgent, _ASK_S, with_outline=True)
-        if status is None or status.id != leader.id:
-            return []
-        outline = [AppliedEntry(each.term, each.index, each.stamp) for each in status.applied_outline]
-        if difference := self._node.backend.applied_terms.difference(outline):
-            self.contradicted(f"leader {leader.id} {difference}")
+    async def _ask_outline(self, leader: Server) -> list[AppliedEntry] | None:
+        """The leader's outline; empty if its version keeps none, and None if it does not answer."""
+        stub = ClusterStub(self._node.links.to(leader).urgent)
+        try:
+            # After an outage, the leader's call may come before this node has connected again.
+            status = await stub.Status(StatusRequest(applied_outline=True), timeout=_ASK_S, wait_for_ready=True)
+        except BROKEN as error:
+            raise_if_cancelled()
+            return [] if is_unimplemented(error) else None
+        is_of_other_cluster = len({status.cluster_id, self._node.cluster_id} - {""}) > 1
+        if status.id != leader.id or is_of_other_cluster:
             return None
-        return outline
+        return [AppliedEntry(each.term, each.index, each.stamp) for each in status.applied_outline]
+
+    def _halts_for(self, leader: Server, outline: list[AppliedEntry]) -> bool:
+        difference = self._node.backend.applied_terms.difference(outline)
+        if difference:
+            self.contradicted(f"leader {leader.id} {difference}")
+        return bool(difference)

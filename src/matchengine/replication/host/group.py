@@ -294,14 +294,13 @@ class Group:
         Raises RefusedError if a new server's version is too old for the cluster's feature level.
         """
         self._send_waiting()
-        try:
-            index = await self.feature_levels.change_membership(
-                change,
-                lambda: self._ask(lambda done: self.backend.replica.change_membership(change, done)),
-                self.lone_founder.vet_new_member,
-            )
-        finally:
-            await shield(self.lone_founder.note_members())
+
+        def propose() -> asyncio.Future[Outcome]:
+            return self._ask(lambda done: self.backend.replica.change_membership(change, done))
+
+        founder = self.lone_founder
+        begin = partial(founder.begin_change, change, propose)
+        index = await self.feature_levels.change_membership(change, begin, founder.vet_new_member)
         if change.kind is ChangeKind.ADD_VOTER and change.server_id != self.config.id:
             voter = Server(change.server_id, change.address)
             await wait_until_recalled(self.links.to(voter).urgent, voter, self.term)

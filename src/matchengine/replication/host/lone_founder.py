@@ -14,10 +14,13 @@ from typing import Protocol
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.backends.choose import NodeBackend
+from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.host.peer_calls import LocalMember
 from matchengine.replication.host.peer_reports import ask_report
+from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Server
 from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.util.shielding import shield
 
 
 class _Member(LocalMember, Protocol):
@@ -45,7 +48,8 @@ class LoneFounder:
 
     async def keep_checking(self) -> None:
         """Runs beside the node, while it is alone."""
-        await self.note_members()  # a crash may have come between a change and its record
+        if self.is_lone:
+            await self._end_unless_alone()
         while self.is_lone:
             caller = await self._callers.get()
             await self._halt_if_member_of(caller)
@@ -55,26 +59,36 @@ class LoneFounder:
         if self.is_lone and server.id != self._node.config.id:
             await self._halt_if_member_of(server)
 
-    async def note_members(self) -> None:
-        """Record it if the node is no longer alone, or if a crash has kept it from founding."""
-        if not self.is_lone:
-            return
-        node = self._node
+    def begin_change(
+        self, change: ChangeMembership, propose: Callable[[], asyncio.Future[Outcome]]
+    ) -> asyncio.Future[Outcome]:
+        """Return ``propose()``.  A founder's first member may get the entry and call back before the founder has it."""
+
+        async def end_and_propose() -> Outcome:
+            await self._end()
+            return await propose()
+
+        adds_another = bool(change.address) and change.server_id != self._node.config.id
+        return asyncio.ensure_future(end_and_propose()) if self.is_lone and adds_another else propose()
+
+    async def _end_unless_alone(self) -> None:
+        """An older version may have added members, or a crash may have kept the node from founding."""
+        with contextlib.suppress(MatchEngineError):  # the node has stopped
+            members = (await self._node.status()).configuration.servers
+            if [member.id for member in members] != [self._node.config.id]:
+                await self._end()
+
+    async def _end(self) -> None:
+        backend = self._node.backend
         try:
-            members = (await node.status()).configuration.servers
-            if [member.id for member in members] != [node.config.id]:
-                await asyncio.to_thread(node.backend.data_dir.keep_lone_founder, is_lone=False)
-        except MatchEngineError:
-            return  # the node has stopped
+            await shield(asyncio.to_thread(backend.data_dir.keep_lone_founder, is_lone=False))
         except OSError as error:
-            node.backend.stop(error)
+            backend.stop(error)
 
     async def _halt_if_member_of(self, other: Server) -> None:
         config = self._node.config
         async with service_channel(other.address, self._node.tls) as channel:
             report = await ask_report(channel, other)
-        # The caller may be the first member that this node has added.
-        await self.note_members()
         listed = None if report is None else report.configuration.get(config.id)
         is_member = listed is not None and listed.address == config.address
         if self.is_lone and is_member:

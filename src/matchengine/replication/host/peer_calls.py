@@ -263,13 +263,15 @@ async def ask_snapshot_turn(
     return response
 
 
-async def ask_status(
-    channel: grpc.aio.Channel, timeout_s: float, *, with_outline: bool = False
-) -> StatusResponse | None:
+def is_unimplemented(error: BaseException) -> bool:
+    """Whether a call has failed because the peer lacks its method."""
+    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
+async def ask_status(channel: grpc.aio.Channel, timeout_s: float) -> StatusResponse | None:
     """The status of the node at the other end of ``channel``; None if it has no such method, or does not answer."""
-    request = StatusRequest(applied_outline=with_outline)
     try:
-        status: StatusResponse = await ClusterStub(channel).Status(request, timeout=timeout_s)
+        status: StatusResponse = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
     except BROKEN:
         raise_if_cancelled()
         return None

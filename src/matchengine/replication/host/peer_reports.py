@@ -11,7 +11,7 @@ from typing import Final
 import grpc
 
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
-from matchengine.replication.host.peer_calls import ask_status
+from matchengine.replication.host.peer_calls import ask_status, is_unimplemented
 from matchengine.replication.raft.recall import CANNOT_TELL, PeerReport
 from matchengine.replication.raft.types import Configuration, Position, Server, Suffrage, Term
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
@@ -56,8 +56,7 @@ async def _ask_stats(channel: grpc.aio.Channel) -> PeerReport | None:
         response = await RaftAdminStub(channel).Stats(StatsRequest(), timeout=HANDSHAKE_S)
     except BROKEN as error:
         raise_if_cancelled()
-        lacks_service = isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
-        return CANNOT_TELL if lacks_service else None
+        return CANNOT_TELL if is_unimplemented(error) else None
     return report_in(response.stats)
 
 

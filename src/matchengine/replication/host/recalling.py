@@ -114,7 +114,7 @@ class Recalling:
             return
         self._logged = self.awaited
         fields = {"node": self._node.config.id, "others": ", ".join(self.awaited)}
-        if not self._recall.has_seen_history:
+        if self._recall.is_founding:
             logger.info("node %(node)s waits for more of the other founders to start: %(others)s", fields)
         else:
             text = (

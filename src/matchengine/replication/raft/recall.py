@@ -87,8 +87,15 @@ class Recall:
 
     @property
     def awaited(self) -> tuple[ServerId, ...]:
-        """The other voters whose reports are missing."""
-        return tuple(voter.id for voter in self._other_voters() if voter.id not in self._reports)
+        """The other voters whose reports are missing; the callers, as long as no report names any voters."""
+        knows_voters = bool(self._best().configuration.servers)
+        needed = self._other_voters() if knows_voters else self.servers.values()
+        return tuple(server.id for server in needed if server.id not in self._reports)
+
+    @property
+    def is_founding(self) -> bool:
+        """Whether the reports show a founding entry, and none has ever shown more."""
+        return self._best().last == _FOUNDING_ENTRY and not self.has_seen_history
 
     def conclusion(self) -> Recalled | None:
         """The most that the server may have promised, or None while the reports cannot tell."""

@@ -1,4 +1,4 @@
-"""An outline of the history that a node has applied: where each term began, its first command, and the last entry.
+"""An outline of the history that a node has applied: the first and last entry of each term, and its first command.
 
 It outlasts the entries themselves, which compaction drops.  So two nodes can compare their histories even if one of
 them can offer the other nothing but a snapshot.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
+from itertools import product
 from typing import Final
 
 from matchengine.replication.contracts.storage import MAX_OUTLINE, AppliedEntry
@@ -23,20 +24,20 @@ class AppliedTerms:
     """Continues the :attr:`outline` of the node's last run."""
 
     def __init__(self, outline: Sequence[AppliedEntry] = ()) -> None:
-        #: Of each of the latest terms, the first entry and the first stamped command that this node has applied.
-        self._firsts = deque(outline[:-1], maxlen=MAX_OUTLINE - 1)
+        #: Of each of the latest terms, the first and the last entry and the first stamped command that were applied.
+        self._marks = deque(outline[:-1], maxlen=MAX_OUTLINE - 1)
         #: The newest entry that was ever applied, also before the start; term and index are 0 if there is none.
         self.last = outline[-1].position if outline else _NOTHING
 
     @property
     def outline(self) -> tuple[AppliedEntry, ...]:
-        """The first entries of the terms, and then the last entry; empty if nothing was applied."""
-        return (*self._firsts, AppliedEntry(*self.last)) if self.last.index else ()
+        """Those entries, of which the last is the newest applied one; empty if nothing was applied."""
+        return (*self._marks, AppliedEntry(*self.last)) if self.last.index else ()
 
     @property
     def _has_stamp(self) -> bool:
         """Whether the outline has a stamp of the last term."""
-        return bool(self._firsts and self._firsts[-1].stamp)
+        return bool(self._marks and self._marks[-1].stamp)
 
     def note_entries(self, entries: Sequence[Entry]) -> None:
         """These entries have been applied."""
@@ -50,22 +51,25 @@ class AppliedTerms:
         """The state machine has reached ``position``, by an entry or by a snapshot."""
         if position.contradicts(self.last):
             # A version that keeps no outline has run in between, and has followed another history.
-            self._firsts.clear()
+            self._marks.clear()
             self.last = _NOTHING
         if position.index <= self.last.index:
             return  # the log is replayed after a start
+        is_new_term = position.term > self.last.term
+        if is_new_term and self.last.index:
+            self._marks.append(AppliedEntry(*self.last))
         is_first_stamp = stamp > 0 and not self._has_stamp
-        if position.term > self.last.term or is_first_stamp:
-            self._firsts.append(AppliedEntry(*position, max(stamp, 0)))
+        if is_new_term or is_first_stamp:
+            self._marks.append(AppliedEntry(*position, max(stamp, 0)))
         self.last = position
 
     def difference(self, other: Sequence[AppliedEntry]) -> str:
         """How another node's outline shows a different history; ``""`` if it does not."""
-        stamps = {each.position: each.stamp for each in self._firsts if each.stamp}
-        for each in other:
-            if self.last.contradicts(each.position):
-                own = f"entry {self.last.index} is committed here with term {self.last.term}"
-                return f"has entry {each.index} with term {each.term}, but {own}"
-            if each.stamp and stamps.get(each.position, each.stamp) != each.stamp:
+        for own, each in product(self.outline, other):
+            if own.position.contradicts(each.position):
+                here = f"entry {own.index} is committed here with term {own.term}"
+                return f"has entry {each.index} with term {each.term}, but {here}"
+            are_stamped = own.stamp > 0 and each.stamp > 0
+            if own.position == each.position and are_stamped and own.stamp != each.stamp:
                 return f"has another entry {each.index} than this node, because term {each.term} has had two leaders"
         return ""

@@ -121,6 +121,7 @@ class Applier:
         self._may_snapshot = may_snapshot
         self._timer = timer or StepTimer()
         self._terms = terms or AppliedTerms()
+        self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
         #: Set when a long command has ended, or a batch has used up its bytes or its time; :meth:`go_on` clears it.
@@ -551,7 +552,7 @@ class Applier:
 
     def _start_counting(self) -> None:
         self._entries_since_snapshot = self._bytes_since_snapshot = 0
-        self._is_due_reported: bool = False
+        self._is_due_reported = False
 
 
 def _with_gaps(entries: tuple[Entry, ...], commands: list[Entry], results: Iterable[bytes]) -> Iterable[bytes]:
