@@ -85,6 +85,8 @@ class Applier:
     is applied.
     """
 
+    _is_due_reported: bool
+
     def __init__(
         self,
         machine: StateMachine,
@@ -121,7 +123,6 @@ class Applier:
         self._may_snapshot = may_snapshot
         self._timer = timer or StepTimer()
         self._terms = terms or AppliedTerms()
-        self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
         #: Set when a long command has ended, or a batch has used up its bytes or its time; :meth:`go_on` clears it.
