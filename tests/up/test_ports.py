@@ -125,3 +125,12 @@ def test_founded_nodes_never_move(tmp_path, usual, refused):
     refused[port_of(usual["port"])] = errno.EADDRINUSE
     with pytest.raises(RefusedError, match="keep the ports of their first start"):
         start(tmp_path, ONE_NODE)
+
+
+def test_the_nodes_keep_their_ports_when_the_first_has_lost_its_directory(tmp_path):
+    text = 'venue = { port = 0, web = "127.0.0.1:0" }'
+    first, _ = start(tmp_path, text)
+    data = read_venue(tmp_path / "venue.toml", text).up.directory
+    (data / "node1").rename(data / "node2")
+    again, _ = start(tmp_path, text)
+    assert again["port"] == first["port"]

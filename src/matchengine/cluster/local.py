@@ -38,6 +38,11 @@ class ClusterEngine(StrEnum):
     MIXED = "mixed"
 
 
+def node_directories(directory: Path) -> list[Path]:
+    """The nodes' directories that exist in the directory of a cluster.  Any one of them may have been lost."""
+    return [each for each in directory.glob("node[0-9]*") if each.is_dir()]
+
+
 def engine_of(engine: ClusterEngine, number: int) -> BackendName:
     """The backend of the node with this number, from 1.
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.cluster.local import engine_of
+from matchengine.cluster.local import engine_of, node_directories
 from matchengine.errors import RefusedError
 from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
@@ -73,7 +73,7 @@ def settle_addresses(file: VenueFile, on_event: OnEvent) -> VenueAddresses:
     settings = file.up
     path = settings.directory / _ADDRESSES
     before = VenueAddresses([], "", "")
-    if (settings.directory / "node1").exists() and path.exists():
+    if node_directories(settings.directory) and path.exists():
         before = msgspec.json.decode(path.read_bytes(), type=prepared(VenueAddresses))
     _check_engine(settings)
     warnings: list[str] = []

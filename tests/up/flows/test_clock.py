@@ -16,7 +16,7 @@ from fix_client import FixClient
 from matchengine import BUY, SELL, InputError
 from matchengine.gateways.web.server.clocks import MovableClock
 from matchengine.testing import Venue
-from matchengine.up.flows.clock import StoredTime, VenueClock
+from matchengine.up.flows.clock import StoredTime, VenueClock, stored_time_ns
 from matchengine.up.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
 from signed_requests import rest_request, signed_params
@@ -403,3 +403,11 @@ def test_an_advance_cancels_the_orders_of_a_fix_client_only_after_it_has_gone(ve
     assert len(venue.open_orders("alice")) == 1
     venue.advance(seconds=1)
     assert venue.open_orders("alice") == []
+
+
+@pytest.mark.parametrize(("node", "stored_ns"), [("node1", 7), ("node3", 7), ("elsewhere", 0)])
+def test_the_stored_time_counts_while_any_node_has_its_data(tmp_path, node, stored_ns):
+    (tmp_path / "clock").write_text("7\n")
+    (tmp_path / node).mkdir()
+    (tmp_path / node / "node.json").write_text("{}")
+    assert stored_time_ns(tmp_path) == stored_ns

@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final, Protocol
 
+from matchengine.cluster.local import node_directories
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.storage.data_dir import is_used
@@ -254,8 +255,9 @@ class ExchangeTimer:
 
 def stored_time_ns(directory: Path) -> int:
     """What :class:`StoredTime` has left in the directory of a venue; 0 if no test venue has its data there."""
-    with suppress(FileNotFoundError):
-        return int((directory / _FILE).read_text(encoding="utf-8")) if is_used(directory / "node1") else 0
+    if any(map(is_used, node_directories(directory))):
+        with suppress(FileNotFoundError):
+            return int((directory / _FILE).read_text(encoding="utf-8"))
     return 0
 
 
