@@ -24,7 +24,7 @@ from benchmarks.loops import closed_loop, percentiles
 from benchmarks.pages import MEDIAN, Figures
 from benchmarks.releases import THIS, Release
 from matchengine.cluster.local import ClusterEngine
-from matchengine.replication.client.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW
 
 
 async def cluster(plan: Plan) -> Rows:

@@ -30,7 +30,7 @@ from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpac
 from matchengine.exchange.layout import KIND_ORDERS, MONEY_KINDS
 from matchengine.exchange.money_codec import unpack_outcomes
 from matchengine.replication.client.client import Client
-from matchengine.replication.client.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW
 from matchengine.venue.client.exchange import ExchangeClient
 
 GO_PROGRAMS = ROOT / "build" / "engine"

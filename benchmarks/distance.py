@@ -21,8 +21,8 @@ from benchmarks.single_orders import order
 from matchengine import ExchangeClient, MachineClient
 from matchengine.cluster.local import STEP_S, ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder
 
 _RATES = (100, 1000)
 #: A gateway shares two cores with the nodes and the load, so at higher rates the processors would be measured.

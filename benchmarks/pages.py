@@ -9,7 +9,7 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.peers import PEER_RATIOS, Cell
-from matchengine.replication.client.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW
 
 #: The figures of one measurement by column.
 Figures = dict[str, float]

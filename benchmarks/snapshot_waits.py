@@ -11,7 +11,7 @@ from benchmarks.pages import Figures
 from benchmarks.shop_node import Shop
 from benchmarks.stores import three_nodes
 from matchengine import MachineClient
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
 
 _FILLING_COMMANDS = 100
 _TIMEOUT_S = 120

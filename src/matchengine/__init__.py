@@ -47,9 +47,9 @@ if TYPE_CHECKING:
     from matchengine.book.order_book import OrderBook
     from matchengine.replication.auth.directory import CredentialsError
     from matchengine.replication.client.blocking import BlockingClient
-    from matchengine.replication.client.channel_pool import ClusterIdentity
     from matchengine.replication.client.client import Client, MachineClient
-    from matchengine.replication.client.refusals import UnauthenticatedError, UnknownNameError
+    from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
+    from matchengine.replication.client.nodes.refusals import UnauthenticatedError, UnknownNameError
     from matchengine.replication.config import NodeConfig
     from matchengine.replication.contracts.backend import EngineStatus
     from matchengine.replication.contracts.levels import Levels
@@ -162,7 +162,7 @@ _LAZY = {
     **dict.fromkeys(("BUY", "SELL", "DAY", "FOK", "GTC", "IOC"), "matchengine.venue.client.order_constants"),
     "BlockingClient": "matchengine.replication.client.blocking",
     "Client": "matchengine.replication.client.client",
-    "ClusterIdentity": "matchengine.replication.client.channel_pool",
+    "ClusterIdentity": "matchengine.replication.client.nodes.channel_pool",
     "CredentialsError": "matchengine.replication.auth.directory",
     "EngineStatus": "matchengine.replication.contracts.backend",
     "Entry": "matchengine.replication.raft.types",
@@ -189,8 +189,8 @@ _LAZY = {
     "StateMachine": "matchengine.replication.contracts.state_machine",
     "Timing": "matchengine.replication.raft.settings",
     "TooLargeError": "matchengine.replication.ingress.request_errors",
-    "UnauthenticatedError": "matchengine.replication.client.refusals",
-    "UnknownNameError": "matchengine.replication.client.refusals",
+    "UnauthenticatedError": "matchengine.replication.client.nodes.refusals",
+    "UnknownNameError": "matchengine.replication.client.nodes.refusals",
     "UnreadableResponseError": "matchengine.venue.journal_compression",
     "migration": "matchengine.replication.machines.migrations",
     "query": "matchengine.replication.machines.machine",

@@ -19,9 +19,9 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from matchengine.replication.client import client as machine
 from matchengine.replication.client.blocking import BlockingClient
-from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW
-from matchengine.replication.client.session_client import SessionClient
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
+from matchengine.replication.client.commands.session_client import SessionClient
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.machines.machine import Machine
 from matchengine.store.blocking import Lease, StoreClient
 from matchengine.v1 import exchange_pb2

@@ -9,8 +9,8 @@ import pytest
 
 from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cli.cluster_verdict import quorum_line, verdict_of
-from matchengine.replication.client import member_status
-from matchengine.replication.client.member_status import probe_cluster
+from matchengine.replication.client.admin import member_status
+from matchengine.replication.client.admin.member_status import probe_cluster
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 

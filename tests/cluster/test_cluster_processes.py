@@ -15,7 +15,7 @@ from matchengine.cluster.directories import file_system, work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.errors import ClusterError, MatchEngineError
-from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.nodes.connecting import LeaderFinder
 
 
 def test_a_work_directory_is_new_and_goes_away(tmp_path):

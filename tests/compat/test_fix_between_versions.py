@@ -7,7 +7,7 @@ from deployment import command_of, deployed_node
 from exchange_under_test import COMMAND
 
 from git_history import RELEASES, program_at, releases_since
-from matchengine.replication.client.version_window import OLDEST_RELEASE
+from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from tiers import nightly, nightly_but_last
 
 pytestmark = pytest.mark.ci

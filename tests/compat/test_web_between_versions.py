@@ -12,7 +12,7 @@ from exchange_under_test import COMMAND
 from running_gateway import Trader, acme_trader
 
 from git_history import RELEASES, program_at, releases_since
-from matchengine.replication.client.version_window import OLDEST_RELEASE
+from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from tiers import nightly, nightly_but_last
 
 pytestmark = pytest.mark.ci

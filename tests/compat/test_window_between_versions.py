@@ -7,7 +7,7 @@ from exchange_under_test import COMMAND, Exchange, must
 
 from git_history import RELEASES, program_at, releases_since
 from matchengine.cli.exits import Exit
-from matchengine.replication.client.version_window import OLDEST_RELEASE
+from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci

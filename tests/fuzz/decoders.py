@@ -38,7 +38,7 @@ from matchengine.readers.recordings.lobster import load_lobster
 from matchengine.readers.recordings.order_file import load_orders
 from matchengine.replication.auth.identity import parse_identity
 from matchengine.replication.backends.hashicorp import bridge_frames as bridge
-from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.replication.ingress import order_frames
 from matchengine.replication.ingress.request_errors import InvalidArgumentError

@@ -14,7 +14,7 @@ from released_client import TIMEOUT_S, released_client
 from git_history import releases_since
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess
-from matchengine.replication.client.version_window import OLDEST_RELEASE
+from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.venue.client.exchange import ExchangeClient

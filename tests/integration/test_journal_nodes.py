@@ -13,7 +13,7 @@ from command_line import run_here
 from matchengine import GapError, NoLeaderError
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.v1.journal_pb2 import JournalStatusRequest, TradeQuery
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader

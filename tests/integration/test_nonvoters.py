@@ -10,7 +10,7 @@ from running_nodes import started
 
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.replication.client import known_nodes
+from matchengine.replication.client.nodes import known_nodes
 from matchengine.venue.client import subscription
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.server.subscribers import QUIET_S

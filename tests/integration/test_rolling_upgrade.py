@@ -37,7 +37,7 @@ from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL, OLDEST_RELEASE
+from matchengine.replication.client.nodes.version_window import OLDEST_LIBRARY_LEVEL, OLDEST_RELEASE
 from matchengine.replication.contracts.levels import Levels, newest_levels
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import exchange_pb2 as pb

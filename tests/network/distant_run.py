@@ -18,9 +18,9 @@ from distant_hosts import ADDRESSES, NEWCOMER, address_of, distant_hosts
 from async_waiting import until
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web.server.keys import issue_key
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.tools.chaos.gateway_clients import sender_comp_id
 from matchengine.tools.chaos.gateway_commands import KEY_FILE, fix_command, web_command
 from matchengine.tools.chaos.sandbox import run_inside

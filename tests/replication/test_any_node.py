@@ -21,7 +21,7 @@ from matchengine import (
     UnknownOutcomeError,
 )
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.client.single_commands import until_answered
+from matchengine.replication.client.commands.single_commands import until_answered
 from matchengine.replication.server.machine import MachineService
 from matchengine.service import InvalidArgumentError
 

@@ -12,8 +12,8 @@ from tests.docs.test_library_page import wait_for_nodes
 
 from matchengine import sync
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder
 
 TIMEOUT_S = 120
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(Path(__file__).resolve().parents[2] / "src")}

@@ -80,7 +80,7 @@ async def test_a_node_reads_a_watched_prefix_only_when_it_has_changed(tmp_path, 
         return answer(store, request)
 
     monkeypatch.setattr(Store, "query", counted)
-    monkeypatch.setattr("matchengine.replication.client.watches.SILENCE_S", TIMEOUT_S)  # a new stream would read
+    monkeypatch.setattr("matchengine.replication.client.reads.watches.SILENCE_S", TIMEOUT_S)  # a new stream would read
     async with asyncio.timeout(TIMEOUT_S), Cluster(tmp_path, "a") as cluster:
         await cluster.start(machine=Store)
         async with (

@@ -18,8 +18,8 @@ from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import GapError, NothingNewError, StoppedError, StorageError
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.shared_reads import SharingChannel
+from matchengine.replication.client.nodes.batching_channel import SharingChannel
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.tools.audit import sources

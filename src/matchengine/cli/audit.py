@@ -19,10 +19,10 @@ from matchengine.cli.show import moment
 from matchengine.cli.times import OptionalTime
 from matchengine.errors import RefusedError
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.cluster_check import learn_cluster
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.cluster_check import learn_cluster
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.tools.audit.run import Audit, Findings, RangeVerdict, write_moment
 from matchengine.tools.audit.sources import Source, of_cluster, of_path
 from matchengine.util.printable import json_line, printable

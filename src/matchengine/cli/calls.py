@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from matchengine.cli.loop import run
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 T = TypeVar("T")

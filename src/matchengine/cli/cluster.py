@@ -20,20 +20,20 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
-from matchengine.replication.client.admin import Admin, at_leader
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.founding import Founding
-from matchengine.replication.client.grpc_calls import failure_text
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.member_status import (
+from matchengine.replication.client.admin.founding import Founding
+from matchengine.replication.client.admin.member_status import (
     ClusterStatus,
     MemberStatus,
     MemberSuffrage,
     ask_twice,
     probe_cluster,
 )
-from matchengine.replication.client.server_role import MemberRole
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.admin.operations import Admin, at_leader
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.grpc_calls import failure_text
+from matchengine.replication.client.nodes.server_role import MemberRole
+from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse

@@ -6,8 +6,8 @@ from typing import Final
 
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, Identity, node_name
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage
-from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.admin.member_status import ClusterStatus, MemberStatus, MemberSuffrage
+from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.replication.contracts.backend import SLOW_SYNC_US
 from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 

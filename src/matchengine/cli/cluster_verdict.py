@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from matchengine.cli.cluster_advice import has_wrong_clock, is_new
 from matchengine.cli.exits import Exit
 from matchengine.errors import cluster_name
-from matchengine.replication.client.member_status import ClusterStatus, Membership, MemberStatus
+from matchengine.replication.client.admin.member_status import ClusterStatus, Membership, MemberStatus
 
 _GUIDE: Final = "docs/guides/recovery.md"
 _SPLIT_REMEDY: Final = (

@@ -72,7 +72,7 @@ def explained(command: Callable[P, object]) -> Callable[P, int]:
 
 def _code_of_refusal(error: RefusedError) -> Exit:
     """A certificate that expires while a command runs gives the same code as one that had expired at the start."""
-    from matchengine.replication.client.refusals import UnauthenticatedError  # noqa: PLC0415 - it loads gRPC
+    from matchengine.replication.client.nodes.refusals import UnauthenticatedError  # noqa: PLC0415 - it loads gRPC
 
     return Exit.USAGE if isinstance(error, UnauthenticatedError) else Exit.FAILED
 

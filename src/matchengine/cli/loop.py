@@ -17,7 +17,7 @@ from matchengine.util.grpc_poller import ignore_poller_errors
 
 T = TypeVar("T")
 
-_WAITING: Final = logging.getLogger("matchengine.replication.client.waiting")
+_WAITING: Final = logging.getLogger("matchengine.replication.client.nodes.waiting")
 
 
 def run(main: Coroutine[Any, Any, T], *, watches_sockets: bool = False) -> T:

@@ -30,7 +30,7 @@ from matchengine.cli.rows import REPORT_CSV, CsvRows, TableRows
 from matchengine.cli.show import execution_line, to_json
 from matchengine.cli.times import OptionalTime, SequenceOrTime
 from matchengine.errors import RefusedError
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import PageArguments

@@ -18,8 +18,8 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import Tls
 from matchengine.errors import MatchEngineError
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import connect, parse_addresses
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import connect, parse_addresses
 from matchengine.util.printable import printable
 from matchengine.wire import raft_admin_pb2 as pb
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub

@@ -14,7 +14,7 @@ from matchengine.cli.options import Whole
 from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
 from matchengine.readers.recordings.workload import RecordingFormat
-from matchengine.replication.client.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW
 from matchengine.tools.replay.replay import ReplayOptions, ReplayResult
 from matchengine.tools.replay.replay import replay as run_replay
 from matchengine.util.printable import json_line

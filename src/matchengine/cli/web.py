@@ -23,7 +23,7 @@ from matchengine.cli.options import (
 from matchengine.gateways.web.server.keys import KeyFile, accept_any_mode, read_keys
 from matchengine.gateways.web.server.limits import CLIENT_SHARE, DEFAULT_LIMITS, MAX_CONNECTIONS, WebLimits
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.util.extras import needs_extra
 from matchengine.venue.client.arguments import ranked_accounts

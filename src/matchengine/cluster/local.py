@@ -13,10 +13,10 @@ import grpc
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.errors import ClusterError, EngineError, MatchEngineError
 from matchengine.replication.backends.hashicorp.raft_process import find_binary
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder
+from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.storage.applied_file import has_applied
 from matchengine.v1.cluster_pb2 import StatusResponse

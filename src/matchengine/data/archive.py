@@ -36,12 +36,12 @@ from matchengine.errors import (
 )
 from matchengine.export.following import last_index
 from matchengine.export.monitor import ExportMonitor
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.cluster_check import latest_of
-from matchengine.replication.client.distances import time_call
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.client.commands.session import TIMEOUT_S
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.cluster_check import latest_of
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.distances import time_call
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.exchange_reads import is_current

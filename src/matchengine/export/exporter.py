@@ -36,7 +36,7 @@ from matchengine.export.following import (
     portions,
 )
 from matchengine.export.target import ExportTarget, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.reader import ExchangeReader

@@ -13,10 +13,10 @@ import grpc
 
 from matchengine.errors import MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.admission.caller import CALLER, CLIENT
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.session import TIMEOUT_S
-from matchengine.replication.client.shared_calls import MAX_IN_FLIGHT_BYTES, SharedCalls
-from matchengine.replication.client.single_commands import error_of, until_answered
+from matchengine.replication.client.commands.session import TIMEOUT_S
+from matchengine.replication.client.commands.shared_calls import MAX_IN_FLIGHT_BYTES, SharedCalls
+from matchengine.replication.client.commands.single_commands import error_of, until_answered
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.util.link_timeout import transfer_s

@@ -13,7 +13,7 @@ import grpc
 from matchengine import compat
 from matchengine.errors import RefusedError, StoppedError
 from matchengine.replication.client.client import Client, MachineClient
-from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.contracts.levels import Levels

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 import grpc
 
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.client.grpc_calls import failure_text
+from matchengine.replication.client.nodes.grpc_calls import failure_text
 from matchengine.replication.contracts.keeper import Job
 from matchengine.util.link_timeout import LinkTimeout
 from matchengine.v1 import journal_pb2 as pb

@@ -4,8 +4,8 @@ import pytest
 
 from matchengine.bot_testing.embedded.venue import embed_venue
 from matchengine.errors import RefusedError, WrongClusterError
-from matchengine.replication.client.channel_pool import ClusterIdentity
-from matchengine.replication.client.shared_reads import SharingChannel
+from matchengine.replication.client.nodes.batching_channel import SharingChannel
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.transport.local_reads import local_channel
 from matchengine.up.venue_file.reading import read_venue
 from matchengine.venue.client.reader import ExchangeReader

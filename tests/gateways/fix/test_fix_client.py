@@ -12,7 +12,7 @@ from matchengine.gateways.fix.fix_client import FixClient
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import ReportBatch
 

@@ -16,7 +16,7 @@ from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
 from matchengine.replication.auth.directory import CredentialsError
-from matchengine.replication.client.refusals import UnauthenticatedError
+from matchengine.replication.client.nodes.refusals import UnauthenticatedError
 
 
 @pytest.fixture

@@ -15,9 +15,9 @@ from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.gathering import Gathering
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.venue.client.exchange import BUY
 
 

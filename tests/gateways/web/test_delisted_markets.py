@@ -11,7 +11,7 @@ from websockets.asyncio.client import connect
 from matchengine.gateways.web.market import market_feeds
 from matchengine.gateways.web.market.market_history import MarketHistory
 from matchengine.gateways.web.server import shared_feed
-from matchengine.replication.client.refusals import UnknownNameError
+from matchengine.replication.client.nodes.refusals import UnknownNameError
 from matchengine.venue.client.exchange import ExchangeClient
 
 

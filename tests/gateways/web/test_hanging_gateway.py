@@ -11,8 +11,8 @@ from matchengine.gateways.web.desk import cluster_watch
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.server import Settings
-from matchengine.replication.client.channel_pool import ClusterIdentity
-from matchengine.replication.client.member_status import ClusterStatus
+from matchengine.replication.client.admin.member_status import ClusterStatus
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import exchange_pb2_grpc as services
 from matchengine.v1.reads_pb2 import ReadsResponse

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import grpc
 
 from matchengine.gateways.web.desk import cluster_watch
-from matchengine.replication.client.channel_pool import ClusterIdentity
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus
-from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.admin.member_status import ClusterStatus, MemberStatus
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.v1.exchange_pb2 import TotalsResponse
 
 

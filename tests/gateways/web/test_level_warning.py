@@ -6,8 +6,8 @@ import pytest
 
 from async_waiting import until
 from matchengine.gateways.web.desk import cluster_watch
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.version_window import OLDEST_LIBRARY_LEVEL
 from matchengine.v1.cluster_pb2 import FeatureLevels, StatusResponse
 
 

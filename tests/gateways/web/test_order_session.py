@@ -16,7 +16,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.server.order_session import TIMEOUT_S, OrderSession
 from matchengine.gateways.web.server.parameters import Parameters
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.contracts.levels import DEADLINES, Levels
 from matchengine.replication.sessions.keyed import KEY_BYTES

@@ -7,7 +7,7 @@ import pytest
 from matchengine.errors import GapError, NoLeaderError
 from matchengine.gateways.web.desk import profit
 from matchengine.gateways.web.desk.profit import Contest
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import journal_pb2
 from matchengine.venue.client.reader import ExchangeReader

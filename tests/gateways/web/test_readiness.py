@@ -11,8 +11,8 @@ from matchengine import Levels
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.auth.directory import CredentialsError
-from matchengine.replication.client.session import ClientSession
-from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL
+from matchengine.replication.client.commands.session import ClientSession
+from matchengine.replication.client.nodes.version_window import OLDEST_LIBRARY_LEVEL
 from matchengine.util import monitoring_port
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server

@@ -10,8 +10,8 @@ from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A,
 from running_gateway import acme_trader, another_gateway, until_followed
 
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.replication.client.command_queue import CommandQueue
-from matchengine.replication.client.read_queue import ReadQueue
+from matchengine.replication.client.commands.command_queue import CommandQueue
+from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.client.reader import ExchangeReader

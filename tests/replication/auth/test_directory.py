@@ -12,7 +12,7 @@ import pytest
 from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth.directory import TlsDirectory, read_credentials
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
 
 TOM = Identity(AccessRole.TRADER, "tom")
 

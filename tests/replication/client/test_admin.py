@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import grpc
 
-from matchengine.replication.client import admin
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.admin import operations
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.wire import raft_admin_pb2 as pb
 
 
@@ -24,7 +24,7 @@ async def test_an_outcome_counts_although_the_node_stops_before_it_can_forget_it
         async def Forget(self, _operation, **_):
             raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata())
 
-    monkeypatch.setattr(admin, "RaftAdminStub", Stub)
+    monkeypatch.setattr(operations, "RaftAdminStub", Stub)
     channels = Channels()
     try:
         assert await Admin(channels).remove_server("127.0.0.1:1", "b") == 12

@@ -7,7 +7,7 @@ from io import BytesIO
 import pytest
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.backup import backup_sources, fetch_backup
+from matchengine.replication.client.admin.backup import backup_sources, fetch_backup
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 

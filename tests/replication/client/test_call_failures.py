@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from matchengine.errors import RefusedError, UnknownOutcomeError
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand
+from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand
 from matchengine.replication.client.contracts import CallFailure
 
 #: What the client sees, and whether the call has reached the log.

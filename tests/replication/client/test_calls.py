@@ -9,11 +9,11 @@ import grpc
 import pytest
 
 from matchengine.errors import BusyError, NotLeaderError, StoppedError, UnknownOutcomeError
-from matchengine.replication.client import channel_pool
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.grpc_calls import Calls, failure
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import connect
+from matchengine.replication.client.nodes import channel_pool
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import connect
+from matchengine.replication.client.nodes.grpc_calls import Calls, failure
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.server.errors import failure_of
 
 NOBODY = "127.0.0.1:1"

@@ -18,13 +18,14 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client import failover, reads_in_turn
-from matchengine.replication.client import grpc_calls as calls
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.command_queue import CommandQueue
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.commands import failover
+from matchengine.replication.client.commands.command_queue import CommandQueue
+from matchengine.replication.client.nodes import grpc_calls as calls
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.reads import node_loop
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
@@ -392,7 +393,7 @@ async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_c
 
 async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_replaced(memory_cluster, monkeypatch):
     monkeypatch.setattr(calls, "ATTEMPT_S", 0.01)
-    monkeypatch.setattr("matchengine.replication.client.status_polls.MAX_PAUSE_S", 0.01)
+    monkeypatch.setattr("matchengine.replication.client.nodes.status_polls.MAX_PAUSE_S", 0.01)
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
         leaders, polls, try_status = [], [], client.channels.try_status
 
@@ -498,14 +499,14 @@ async def test_a_read_whose_time_ends_during_a_retry_reports_why_the_connection_
 
     monkeypatch.setattr(Channels, "explain_silence", explain)
     nodes = KnownNodes(free_addresses(1), Channels())
-    monkeypatch.setattr(reads_in_turn, "pause", AsyncMock())
+    monkeypatch.setattr(node_loop, "pause", AsyncMock())
     with pytest.raises(NoLeaderError, match=f"within 0.3 s: {slow}the certificate is not accepted$"):
         await ReadsInTurn(nodes, 0.3).ask(nodes.given, fails_and_then_connects, lambda channel: channel, patience_s)
     await nodes.close()
 
 
 async def test_queries_go_to_any_node_that_answers(memory_cluster, monkeypatch):
-    from matchengine.replication.client import query_calls
+    from matchengine.replication.client.reads import query_calls
 
     monkeypatch.setattr(query_calls, "PROBE_S", 0.1)
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:

@@ -12,16 +12,16 @@ from matchengine.cli import cluster
 from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cli.cluster_verdict import quorum_line
 from matchengine.cli.main import main
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.member_status import (
+from matchengine.replication.client.admin.member_status import (
     ClusterStatus,
     MemberStatus,
     MemberSuffrage,
     go_duration_ms,
     probe_cluster,
 )
-from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 from matchengine.v1.cluster_pb2 import FeatureLevels, MemberLevels, SlowTransfer, StatusResponse, UpgradeResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server

@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from matchengine.replication.client import leader_finder
-from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.nodes import connecting
+from matchengine.replication.client.nodes.connecting import parse_addresses
 
 
 @pytest.mark.parametrize("target", ["multi:///a:1,b:2", "a:1,b:2", "a:1, b:2,a:1"])
@@ -24,7 +24,7 @@ def test_lists_of_addresses(target):
     ],
 )
 def test_literal_addresses(target, expected):
-    assert leader_finder.channel_target(target) == expected
+    assert connecting.channel_target(target) == expected
 
 
 @pytest.fixture
@@ -42,8 +42,8 @@ def names(monkeypatch):
 
 
 def test_one_family_must_reach_all(names):
-    assert leader_finder.channel_target("both.test:1") == "ipv4:10.0.0.5:1"
-    assert leader_finder.channel_target("both.test:1,six.test:2") == "ipv6:[::5]:1,[::6]:2"
+    assert connecting.channel_target("both.test:1") == "ipv4:10.0.0.5:1"
+    assert connecting.channel_target("both.test:1,six.test:2") == "ipv6:[::5]:1,[::6]:2"
 
 
 @pytest.mark.parametrize(
@@ -52,16 +52,16 @@ def test_one_family_must_reach_all(names):
 )
 def test_what_leads_nowhere(names, target):
     with pytest.raises(ValueError, match=r"address|cannot be resolved"):
-        leader_finder.channel_target(target)
+        connecting.channel_target(target)
 
 
 def test_neither_family_reaches_all():
     with pytest.raises(ValueError, match="neither IPv4 nor IPv6"):
-        leader_finder.channel_target("127.0.0.1:1,[::1]:2")
+        connecting.channel_target("127.0.0.1:1,[::1]:2")
 
 
 def test_a_service_that_leads():
-    (key, value), *keepalive = leader_finder.leader_options("Example")
+    (key, value), *keepalive = connecting.leader_options("Example")
     assert dict(keepalive)["grpc.keepalive_time_ms"] + dict(keepalive)["grpc.http2.ping_timeout_ms"] == 15_000
     assert key == "grpc.service_config"
     assert '"serviceName": "Example"' in value

@@ -10,7 +10,8 @@ import pytest
 from async_waiting import until
 from matchengine.client import Client
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client import channel_pool, failover
+from matchengine.replication.client.commands import failover
+from matchengine.replication.client.nodes import channel_pool
 from matchengine.replication.transport import connection_check, renewed_channel
 from matchengine.testing import Venue
 from matchengine.venue.client import subscription

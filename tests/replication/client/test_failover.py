@@ -17,10 +17,10 @@ from matchengine.errors import (
     SessionRefusedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.command_queue import TIMEOUT_S, LoneCommand, MovedError
+from matchengine.replication.client.commands.command_queue import TIMEOUT_S, LoneCommand, MovedError
+from matchengine.replication.client.commands.failover import KEEP_ALIVE_S, SessionDriver
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened, SliceBounds
-from matchengine.replication.client.failover import KEEP_ALIVE_S, SessionDriver
-from matchengine.replication.client.leader_search import LeaderSearch
+from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import SLOW_LINK_BYTES_PER_S
 

@@ -19,7 +19,7 @@ from matchengine.errors import (
     SessionRefusedError,
     StoppedError,
 )
-from matchengine.replication.client.opening import Opening
+from matchengine.replication.client.commands.opening import Opening
 from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.store import StoreClient
 from waiting import TIMEOUT_S

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from matchengine import NoLeaderError, RefusedError, StoppedError
-from matchengine.replication.client import gathered_queries
-from matchengine.replication.client.gathered_queries import MAX_GATHERED, MAX_QUERY_BYTES, GatheredQueries
+from matchengine.replication.client.reads import queries as batched_queries
+from matchengine.replication.client.reads.queries import MAX_GATHERED, MAX_QUERY_BYTES, GatheredQueries
 from matchengine.v1.machine_pb2 import QueryResponse
 
 LONG_S = 600
@@ -42,7 +42,7 @@ class Nodes:
 @pytest.fixture
 async def nodes(monkeypatch):
     """One query is in flight, so later ones are gathered."""
-    monkeypatch.setattr(gathered_queries, "ATTEMPT_S", LONG_S)
+    monkeypatch.setattr(batched_queries, "ATTEMPT_S", LONG_S)
     nodes = Nodes()
     nodes.ask(b"lone")
     await nodes.expect(b"lone")
@@ -131,7 +131,7 @@ async def test_a_request_ends_when_all_its_callers_have_given_up(nodes):
 async def test_new_queries_do_not_wait_behind_requests_that_hang(nodes, monkeypatch):
     nodes.ask(b"a", b"b")
     await nodes.expect(b"a", b"b")
-    monkeypatch.setattr(gathered_queries, "ATTEMPT_S", 0)
+    monkeypatch.setattr(batched_queries, "ATTEMPT_S", 0)
     (new,) = nodes.ask(b"c")
     (await nodes.expect(b"c")).set_result(QueryResponse(answer=b"C"))
     assert await new == b"C"
@@ -146,13 +146,13 @@ async def test_a_request_that_a_closed_channel_cancels_ends_its_callers_and_hold
 
 
 async def test_after_an_older_node_queries_go_singly_for_a_while(nodes, monkeypatch):
-    monkeypatch.setattr(gathered_queries, "_UNGATHERED_S", LONG_S)
+    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", LONG_S)
     nodes.ask(b"a", b"b")
     (await nodes.expect(b"a", b"b")).set_result(QueryResponse(answer=b"A"))
     await nodes.expect(b"b")
     nodes.ask(b"c", b"d")
     await nodes.expect(b"c")
     await nodes.expect(b"d")
-    monkeypatch.setattr(gathered_queries, "_UNGATHERED_S", 0)
+    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", 0)
     nodes.ask(b"e", b"f")
     await nodes.expect(b"e", b"f")

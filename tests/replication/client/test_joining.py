@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client import joining
-from matchengine.replication.client.joining import Joining
+from matchengine.replication.client.admin import joining
+from matchengine.replication.client.admin.joining import Joining
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 Server = GetConfigurationResponse.Server

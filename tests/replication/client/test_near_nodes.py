@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from matchengine.replication.client.distances import FIRST_CALLS, KEPT_CALLS
-from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.distances import FIRST_CALLS, KEPT_CALLS
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 NEAR_S = 0.001

@@ -9,12 +9,12 @@ from unittest.mock import Mock
 import grpc
 import pytest
 
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.grpc_calls import Calls, failure
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import no_leader
-from matchengine.replication.client.leader_search import LeaderSearch
-from matchengine.replication.client.session import ClientSession
+from matchengine.replication.client.commands.session import ClientSession
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.connecting import no_leader
+from matchengine.replication.client.nodes.grpc_calls import Calls, failure
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.v1.cluster_pb2 import StatusResponse
 from shifted_loop import on_shifted_loop
 

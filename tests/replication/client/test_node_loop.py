@@ -3,9 +3,9 @@
 import asyncio
 from types import SimpleNamespace
 
-from matchengine.replication.client import reads_in_turn
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.reads_in_turn import NodeLoop, UnservedError
+from matchengine.replication.client.reads import node_loop
+from matchengine.replication.client.reads.node_loop import NodeLoop, UnservedError
+from matchengine.replication.client.reads.route import ReadRoute
 
 
 async def test_a_node_that_turns_slow_just_after_the_answer_brings_in_no_further_node():
@@ -42,7 +42,7 @@ async def test_a_read_that_keeps_failing_is_repeated_ever_more_seldom(monkeypatc
         if len(factors) < 50:
             raise UnservedError("it is busy")
 
-    monkeypatch.setattr(reads_in_turn, "pause", pause)
+    monkeypatch.setattr(node_loop, "pause", pause)
     route = ReadRoute(["a"], lambda: ["a"], 600, asyncio.get_running_loop().time())
     await NodeLoop(SimpleNamespace(failed=lambda _address: None), route, call, patience_s=600).first_answer()
     assert factors == sorted(factors)

@@ -1,6 +1,6 @@
 """Decisions of a route that the simulator reaches only with rare seeds."""
 
-from matchengine.replication.client.read_route import ReadRoute
+from matchengine.replication.client.reads.route import ReadRoute
 
 
 def report_gap(route, starts):

@@ -21,9 +21,9 @@ from matchengine import (
     WrongClusterError,
 )
 from matchengine.errors import StorageError
-from matchengine.replication.client import cluster_check
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.command_queue import ending_of, rolled_back
+from matchengine.replication.client.commands.command_queue import ending_of, rolled_back
+from matchengine.replication.client.nodes import cluster_check
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import SUCCESSION, Levels
 from matchengine.replication.host import host
 from matchengine.replication.raft.proposals import ChangeKind

@@ -2,7 +2,7 @@
 
 import pytest
 
-from matchengine.replication.client.server_role import MemberRole, is_leader, role_of
+from matchengine.replication.client.nodes.server_role import MemberRole, is_leader, role_of
 from matchengine.v1 import cluster_pb2 as pb
 
 

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from matchengine.errors import UnknownOutcomeError
-from matchengine.replication.client.session import TIMEOUT_S
-from matchengine.replication.client.shared_calls import SharedCalls
-from matchengine.replication.client.single_commands import until_answered
+from matchengine.replication.client.commands.session import TIMEOUT_S
+from matchengine.replication.client.commands.shared_calls import SharedCalls
+from matchengine.replication.client.commands.single_commands import until_answered
 from matchengine.replication.forwarding import Forwarder
 from matchengine.util.link_timeout import transfer_s
 from matchengine.v1 import machine_pb2 as pb

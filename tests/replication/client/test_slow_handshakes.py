@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.nodes.channel_pool import Channels
 from waiting import TIMEOUT_S
 
 #: The frame with which a server of HTTP/2 ends the handshake.

@@ -13,9 +13,9 @@ from matchengine import BUY, Client, ClusterIdentity, ExchangeClient, ExchangeRe
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.probes import serving_probes
-from matchengine.replication.client import shared_reads
-from matchengine.replication.client.admin import at_leader
-from matchengine.replication.client.version_window import OLDEST_RELEASE, is_too_old
+from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.nodes import batching_channel
+from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE, is_too_old
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
 from matchengine.v1 import cluster_pb2 as pb
@@ -108,9 +108,9 @@ async def test_every_read_and_feed_is_refused_if_all_nodes_that_answer_are_old(c
 
 
 async def test_an_old_node_is_recognized_also_if_grpc_hides_the_status_of_its_stream(monkeypatch):
-    hidden = shared_reads.ReadResult(code=grpc.StatusCode.INTERNAL.value[0], details="Internal error from Core")
-    end = shared_reads._Stream._end
-    monkeypatch.setattr(shared_reads._Stream, "_end", lambda stream, _result: end(stream, hidden))
+    hidden = batching_channel.ReadResult(code=grpc.StatusCode.INTERNAL.value[0], details="Internal error from Core")
+    end = batching_channel._Stream._end
+    monkeypatch.setattr(batching_channel._Stream, "_end", lambda stream, _result: end(stream, hidden))
     async with old_node() as address, ExchangeReader(address, timeout_s=NEVER_S) as reader:
         with refusal_of(address):
             await reader.depth("ACME")

@@ -14,8 +14,8 @@ from matchengine import BUY, ClusterIdentity, ExchangeClient, ExchangeReader, No
 from matchengine.cli.loop import run
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
-from matchengine.replication.client import cluster_check, waiting
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes import cluster_check, waiting
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
 from matchengine.replication.raft.types import Server

@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 
 from matchengine.errors import BusyError, StoppedError
-from matchengine.replication.client.read_queue import ReadQueue
+from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_READS
 from matchengine.replication.ingress.read_stream import MAX_OPEN_READS, MAX_UNSENT_BYTES, ReadStream
 

@@ -9,7 +9,7 @@ from library_nodes import TIMEOUT_S, Cluster
 
 from matchengine import Entry, Levels, Machine, RejectedError, UnstorableStateError
 from matchengine.replication.admission.quotas import CallLimits
-from matchengine.replication.client.shared_calls import SharedCalls
+from matchengine.replication.client.commands.shared_calls import SharedCalls
 from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.server.applied_commands import memory_for
 from matchengine.replication.sessions import (

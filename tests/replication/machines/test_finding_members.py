@@ -12,7 +12,7 @@ from library_nodes import TIMEOUT_S, Cluster, Words
 from async_waiting import until
 from matchengine import Client, MachineClient, query, sync
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.client import channel_pool
+from matchengine.replication.client.nodes import channel_pool
 from matchengine.replication.server import sessions
 from matchengine.replication.transport import grpc_endpoints, renewed_channel
 

@@ -13,7 +13,7 @@ from async_waiting import until
 from matchengine import Client, NoLeaderError, RefusedError, StoppedError
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.admission.quotas import CallLimits
-from matchengine.replication.client.gathered_queries import MAX_QUERY_BYTES
+from matchengine.replication.client.reads.queries import MAX_QUERY_BYTES
 from matchengine.replication.ingress.query_batch import MAX_BATCH_BYTES, MAX_TURN_S, answer_batch
 from matchengine.replication.server import query_batches
 from matchengine.v1.machine_pb2 import QueryRequest
@@ -119,7 +119,7 @@ async def test_full_requests_that_begin_together_keep_to_the_size_of_a_message(s
 
 @pytest.mark.ci
 async def test_a_client_that_only_reads_follows_the_leader(cluster, monkeypatch):
-    monkeypatch.setattr("matchengine.replication.client.failover.KEEP_ALIVE_S", 3600)
+    monkeypatch.setattr("matchengine.replication.client.commands.failover.KEEP_ALIVE_S", 3600)
     asked = []
     monkeypatch.setattr(Words, "query", lambda machine, _request: asked.append(machine) or b"")
     await cluster.start()

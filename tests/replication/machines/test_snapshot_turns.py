@@ -16,7 +16,7 @@ from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from matchengine import BusyError, Machine, MachineClient, NodeConfig, NotLeaderError, SnapshotPolicy
-from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.host import snapshot_turns
 from matchengine.replication.host.measurements import Measurements
 from matchengine.replication.host.peer_calls import ask_snapshot_turn

@@ -10,8 +10,8 @@ from library_nodes import TIMEOUT_S, Words
 
 from async_waiting import until
 from matchengine import MachineClient, NoLeaderError, RefusedError, StoppedError, query, sync
-from matchengine.replication.client import watches as client_watches
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.reads import watches as client_watches
 from matchengine.replication.server.machine import MachineService
 from tiers import ci
 

@@ -10,8 +10,8 @@ import pytest
 from matchengine.cli.main import main
 from matchengine.cli.raftadmin import invoke, parse_call
 from matchengine.errors import NoLeaderError, NothingNewError, RefusedError
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import connect
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import connect
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.wire import raft_admin_pb2 as pb
 

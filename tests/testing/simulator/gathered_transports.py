@@ -8,8 +8,8 @@ from itertools import count, islice
 
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError
 from matchengine.replication.admission.request_memory import RequestMemory
+from matchengine.replication.client.commands.machine_commands import BatchingStream
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.gathered_commands import BatchingStream
 from matchengine.replication.ingress.linearizable_read import wait_readable
 from matchengine.replication.ingress.query_batch import MAX_TURN_S, answer_batch
 from matchengine.replication.ingress.request_stream import RequestStream

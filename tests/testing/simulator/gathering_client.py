@@ -10,10 +10,10 @@ from store_workload import LinearizableKeys
 
 from matchengine.errors import NoLeaderError, RefusedError, SessionClosedError, SessionExpiredError
 from matchengine.replication.client.client import MachineWire
-from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.gathered_commands import GatheredCommands
-from matchengine.replication.client.gathered_queries import GatheredQueries
-from matchengine.replication.client.session import TIMEOUT_S, ClientSession
+from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.machine_commands import GatheredCommands
+from matchengine.replication.client.commands.session import TIMEOUT_S, ClientSession
+from matchengine.replication.client.reads.queries import GatheredQueries
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket

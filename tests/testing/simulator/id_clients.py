@@ -9,7 +9,7 @@ from planting import nothing
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.client.client import Client
-from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.market_operator import ACCOUNTS, SYMBOLS

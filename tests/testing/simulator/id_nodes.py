@@ -15,9 +15,9 @@ from matchengine.errors import MatchEngineError, StoppedError
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.admission.request_memory import RequestMemory
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.grpc_stream import GrpcStream
-from matchengine.replication.client.shared_reads import rpc_error
+from matchengine.replication.client.nodes.batching_channel import rpc_error
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.host.id_shares import IdShares

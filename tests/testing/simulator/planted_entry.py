@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from planting import F, Planted, edited, like, steady
 
-from matchengine.replication.client.order_entry_frames import OrderEntryFrames
+from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames
 from matchengine.replication.ingress import order_connection
 from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import FrameReader

@@ -2,10 +2,10 @@
 
 from planting import F, Planted, around, edited, like, several
 
-from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.gathered_commands import GatheredCommands
-from matchengine.replication.client.gathered_queries import GatheredQueries, _Query
-from matchengine.replication.client.gathering import Gathering
+from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.machine_commands import GatheredCommands
+from matchengine.replication.client.reads.queries import GatheredQueries, _Query
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.grouped_commands import GroupLimits
 from matchengine.replication.raft.settings import FAST

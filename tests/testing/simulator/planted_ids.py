@@ -3,7 +3,7 @@
 from planted_gathering import FAILOVERS, failing_over
 from planting import Planted, edited, like
 
-from matchengine.replication.client.shared_calls import SharedCalls
+from matchengine.replication.client.commands.shared_calls import SharedCalls
 from matchengine.replication.contracts.levels import REQUEST_TABLES
 from matchengine.replication.server.request_ids import RequestIds as LeaderIds
 from matchengine.replication.sessions import SessionLimits

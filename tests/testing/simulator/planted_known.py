@@ -77,8 +77,8 @@ from plants import (
 
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout
-from matchengine.replication.client.leader_search import LeaderSearch
+from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, ProgressTimeout
+from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.replication.raft import follower, quorum, raft, replication
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.debt import Debt

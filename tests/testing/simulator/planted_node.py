@@ -25,8 +25,8 @@ from plants import go_on_in_a_new_session, passed_over, read_what_is_here
 
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
-from matchengine.replication.client.command_queue import CommandQueue
-from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.commands.command_queue import CommandQueue
+from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.ingress.session_expiry import SessionExpiry

@@ -5,7 +5,7 @@ from __future__ import annotations
 from planting import ELECTIONS, F, Planted, around, edited, like, never, replaced, several, steady
 from plants import join_round
 
-from matchengine.replication.client.read_queue import ReadQueue
+from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.linearizable_read import SharedReads
 from matchengine.replication.raft.reads import ReadRounds

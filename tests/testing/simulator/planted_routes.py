@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from planting import F, Planted, edited, like
 
-from matchengine.replication.client.read_route import ReadRoute as Route
+from matchengine.replication.client.reads.route import ReadRoute as Route
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.testing.simulator.invariants import GAPS, NEXT_NODE, STATED_CAUSE, TIMEOUTS
 from matchengine.testing.simulator.timeline import MS, SECOND

@@ -16,10 +16,10 @@ from matchengine.errors import MatchEngineError, RefusedError, SessionExpiredErr
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, order_layout
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
+from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
+from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.contracts import CallFailure
-from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.leader_search import LeaderSearch
+from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.replication.ingress.contracts import ReadSource
 from matchengine.replication.raft import follower, replication
 from matchengine.replication.raft.core import Core

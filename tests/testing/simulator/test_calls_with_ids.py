@@ -13,8 +13,8 @@ from planting import F, around, like, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import StoreWorkload
 
-from matchengine.replication.client import leader_finder
-from matchengine.replication.client.gathering import Gathering
+from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.nodes import connecting
 from matchengine.replication.server import own_session
 from matchengine.replication.sessions import MAX_SESSION_ID
 from matchengine.testing.simulator import Plan, operators, run
@@ -68,7 +68,7 @@ def clients_with_ids(monkeypatch):
         loop = SimulatedLoop(world.timeline)
         running.append((world, loop))
         chance = world.stream("ids")
-        monkeypatch.setattr(leader_finder, "random", chance)
+        monkeypatch.setattr(connecting, "random", chance)
         monkeypatch.setattr(own_session, "draw_session_id", lambda: chance.randrange(1, MAX_SESSION_ID))
         monkeypatch.setattr(request_ids, "token_bytes", lambda size: chance.randrange(0, 2**60).to_bytes(size))
         monkeypatch.setattr(request_ids, "time", SimpleNamespace(monotonic_ns=lambda: 1000 * world.timeline.now))

@@ -11,7 +11,7 @@ from planting import around, nothing, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import KEYS, StoreWorkload
 
-from matchengine.replication.client import gathered_queries
+from matchengine.replication.client.reads import queries as batched_queries
 from matchengine.replication.server import applied_commands
 from matchengine.testing.simulator import Plan, operators, run
 from matchengine.testing.simulator.rules import RULES
@@ -47,7 +47,7 @@ def gathering_clients(monkeypatch):
     monkeypatch.setattr(applied_commands, "SLICE_BYTES", SLICE_BYTES)
     monkeypatch.setattr(applied_commands, "slices", partial(applied_commands.slices, size=SLICE_BYTES))
     monkeypatch.setattr(operators, "_RAISED_US", SECOND)  # batches need a feature level, and a run is short
-    monkeypatch.setattr(gathered_queries, "_UNGATHERED_S", 0)  # or one older node would end the gathering of a run
+    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", 0)  # or one older node would end the gathering of a run
     yield
     end_loop()
 

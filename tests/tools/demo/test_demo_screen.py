@@ -3,7 +3,7 @@
 from rich.console import Console
 
 from matchengine.exchange.types import Side
-from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.tools.demo.answer_ledger import LedgerTrade
 from matchengine.tools.demo.screen import LADDER_LEVELS, Lines, Picture, drawing
 from matchengine.v1.exchange_pb2 import Level

@@ -11,10 +11,10 @@ import grpc
 import pytest
 
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client import reads_in_turn
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.reads import node_loop
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds, subscription
@@ -117,7 +117,7 @@ def _no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
         await asyncio.sleep(0)
 
     monkeypatch.setattr(subscription, "pause", no_pause)
-    monkeypatch.setattr(reads_in_turn, "pause", no_pause)
+    monkeypatch.setattr(node_loop, "pause", no_pause)
 
 
 @pytest.mark.usefixtures("_no_pause")

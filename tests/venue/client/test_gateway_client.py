@@ -14,7 +14,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.exchange.levels import NEWEST_LEVEL
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.transport.bundles import MAX_MESSAGES

@@ -12,7 +12,7 @@ from tests.venue.client.test_feed_streams import GivenNodes
 from matchengine.errors import NoLeaderError
 from matchengine.exchange.full_reports import INDEX_AT, MIN_FULL_BYTES, SIZE_AT
 from matchengine.exchange.layout import TRADE
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import BatchesRequest, BatchesResponse, JournalBatch
 from matchengine.venue.client import drop_copy, feeds, live_books, subscription

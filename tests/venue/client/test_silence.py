@@ -10,9 +10,9 @@ import pytest
 from tests.venue.client.test_feed_streams import GivenNodes
 
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client import reads_in_turn, watches
-from matchengine.replication.client.channel_pool import ClusterIdentity
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
+from matchengine.replication.client.reads import node_loop, watches
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.v1.exchange_pb2 import AssetsResponse
 from matchengine.v1.machine_pb2 import WatchResponse
 from matchengine.venue.client import feeds, subscription
@@ -67,7 +67,7 @@ def watch(nodes, timeout_s):
 @pytest.fixture(params=[feed, watch])
 def following(request, monkeypatch):
     """``async with following(timeout_s) as (nodes, task)``: the task subscribes, and begins at the first node."""
-    for module in (subscription, reads_in_turn):
+    for module in (subscription, node_loop):
         monkeypatch.setattr(module, "stub_on", lambda node, _stub: node)
     monkeypatch.setattr(feeds, "FeedsStub", lambda node: node)
     monkeypatch.setattr(subscription, "confirm_cluster", AsyncMock(return_value=True))

@@ -15,7 +15,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.parameters import Parameters
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.contracts.levels import KEY_SHARES, Levels
 from matchengine.replication.host.id_shares import IdShares, Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S

@@ -13,7 +13,7 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.errors import NoLeaderError, SessionClosedError, SessionRefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
-from matchengine.replication.client import failover
+from matchengine.replication.client.commands import failover
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.replication.sessions import end_named_envelope, raise_levels_envelope
 from matchengine.service import exchange_services

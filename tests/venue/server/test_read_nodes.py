@@ -10,7 +10,7 @@ from feed_market import Market, order, take
 from matchengine.data.archive_feeds import ArchivedBooks
 from matchengine.errors import BusyError
 from matchengine.exchange.types import Side
-from matchengine.replication.client import distances, known_nodes
+from matchengine.replication.client.nodes import distances, known_nodes
 from matchengine.replication.raft.types import Server, Suffrage
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.server import subscribers

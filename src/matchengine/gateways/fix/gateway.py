@@ -37,10 +37,10 @@ from matchengine.gateways.probes import certificate_ends
 from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import CredentialsError, TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.cluster_check import replacement_of
-from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses
-from matchengine.replication.client.refusals import UnauthenticatedError
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.nodes.cluster_check import replacement_of
+from matchengine.replication.client.nodes.connecting import LeaderFinder, parse_addresses
+from matchengine.replication.client.nodes.refusals import UnauthenticatedError
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports

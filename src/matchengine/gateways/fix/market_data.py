@@ -25,7 +25,7 @@ from matchengine.gateways.fix.orders import is_offered
 from matchengine.gateways.fix.reports import Body
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
-from matchengine.replication.client.refusals import UnknownNameError
+from matchengine.replication.client.nodes.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 

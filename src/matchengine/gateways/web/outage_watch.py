@@ -15,8 +15,8 @@ from matchengine.errors import MatchEngineError
 from matchengine.gateways.outage import SEARCH_S, Outage
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.server import outcome
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder, parse_addresses
 from matchengine.util.monitoring_port import READY_TIMEOUT_S
 
 #: Between two searches for the leader.

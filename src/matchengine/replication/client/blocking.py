@@ -22,7 +22,7 @@ from types import TracebackType
 from typing import Any, ClassVar, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from matchengine.errors import RefusedError
-from matchengine.replication.client.opening import Opening
+from matchengine.replication.client.commands.opening import Opening
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.util import interruptible
 from matchengine.util.collector import is_collecting, watch_collector

@@ -11,17 +11,17 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 import grpc
 
 from matchengine.errors import RefusedError, SessionRefusedError, StoppedError
-from matchengine.replication.client.channel_pool import TlsPath
-from matchengine.replication.client.gathered_commands import BatchingStream, GatheredCommands
-from matchengine.replication.client.gathered_queries import GatheredQueries
-from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.replication.client.query_calls import QueryCalls
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW
-from matchengine.replication.client.session_client import SessionClient
-from matchengine.replication.client.shared_calls import SharedCalls
-from matchengine.replication.client.single_commands import error_of, until_answered
-from matchengine.replication.client.watches import ClientWatches
+from matchengine.replication.client.commands.machine_commands import BatchingStream, GatheredCommands
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
+from matchengine.replication.client.commands.session_client import SessionClient
+from matchengine.replication.client.commands.shared_calls import SharedCalls
+from matchengine.replication.client.commands.single_commands import error_of, until_answered
+from matchengine.replication.client.nodes.channel_pool import TlsPath
+from matchengine.replication.client.nodes.connecting import LeaderFinder
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
+from matchengine.replication.client.reads.queries import GatheredQueries
+from matchengine.replication.client.reads.query_calls import QueryCalls
+from matchengine.replication.client.reads.watches import ClientWatches
 from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.machines.ordering import sorted_json
@@ -39,13 +39,13 @@ class MachineWire:
     """Commands as opaque bytes, over ``Machine.ApplyStream``."""
 
     def open(self, channel: grpc.aio.Channel) -> Any:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         return MachineStub(channel).ApplyStream()
 
     def request(
         self, session_id: int, sequence: int, acknowledged: int, command: bytes, position: int
     ) -> pb.ApplyRequest:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         return pb.ApplyRequest(
             session_id=session_id,
             sequence=sequence,
@@ -56,15 +56,15 @@ class MachineWire:
         )
 
     def command_bytes(self, command: bytes) -> int:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         return len(command)
 
     def size(self, response: pb.ApplyResponse) -> int:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         return len(response.answer)
 
     def rest(self, response: pb.ApplyResponse, known: int) -> pb.ApplyResponse:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         response.answer = response.answer[known:]
         return response
 
@@ -73,12 +73,12 @@ class MachineWire:
         return response.answer
 
     def assembly(self) -> _Bytes:
-        """See :class:`matchengine.replication.client.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.session.Wire`."""
         return _Bytes()
 
 
 class _Bytes:
-    """See :class:`matchengine.replication.client.session.Assembly`."""
+    """See :class:`matchengine.replication.client.commands.session.Assembly`."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []

@@ -1,6 +1,6 @@
 """What the client's logic needs from its environment: calls to nodes, a stream, and timers.
 
-:mod:`client.grpc_calls` and :mod:`client.session` implement it on gRPC and asyncio, and the
+:mod:`client.nodes.grpc_calls` and :mod:`client.commands.session` implement it on gRPC and asyncio, and the
 simulator on its own network.  Each ``done`` is called once, after the call has returned, or never if it is cancelled.
 """
 
@@ -102,7 +102,7 @@ class SessionOwner(Protocol[T_contra]):
     """The owner of a session: opens its streams and gets its answers.  ``T`` is the type of tickets."""
 
     def open_stream(self, address: str) -> CommandStream:
-        """Open a stream to the node; it reports to :class:`~matchengine.replication.client.failover.SessionDriver`."""
+        """Open a stream to the node; it reports to :class:`client.commands.failover.SessionDriver`."""
         ...
 
     def sliced(self, ticket: T_contra, response: Any, known: int) -> None:

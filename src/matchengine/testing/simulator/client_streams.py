@@ -6,9 +6,9 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError
+from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
-from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.order_entry_frames import OrderEntryFrames
 from matchengine.replication.ingress.order_frames import ReportsFrame
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.testing.simulator.order_entry import ServerConnection
@@ -178,10 +178,10 @@ class SimulatedOrderEntryStream:
     # --- FramesOwner -----------------------------------------------------------------------
 
     def resumed(self) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
 
     def answered(self, sequence: int, status: int, reports: ReportsFrame | None, part: SliceBounds | None) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
         response = None
         if reports is not None:
             answer = SessionAnswer(SessionStatus(status), reports.index, reports.packed, reports.place)
@@ -189,6 +189,6 @@ class SimulatedOrderEntryStream:
         self._driver.take(self, sequence, status, response, part)
 
     def failed(self, why: CallFailure) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
         if not self.is_over:
             self._driver.failed(self, why)

@@ -14,9 +14,9 @@ import msgspec
 
 from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, SessionRefusedError, UnknownOutcomeError
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
+from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, MovedError
+from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
-from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.testing.simulator.chance import Chance

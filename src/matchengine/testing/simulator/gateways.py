@@ -12,7 +12,7 @@ from typing import Final, cast
 
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, unpack_commands
 from matchengine.exchange.grants import pack_traders
-from matchengine.replication.client.gathering import PROMPT_BATCHES
+from matchengine.replication.client.batching import PROMPT_BATCHES
 from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, IdempotencyKey

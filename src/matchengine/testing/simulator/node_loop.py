@@ -7,8 +7,8 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.client.leader_search import pause_s
-from matchengine.replication.client.read_route import ReadRoute
+from matchengine.replication.client.nodes.leader_search import pause_s
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.client_streams import Connection
 from matchengine.testing.simulator.route_record import RouteRecord
@@ -94,7 +94,7 @@ class RoutedClient:
 
 
 class SimulatedLoop:
-    """One wait for the first answer on the route of ``client``; see :class:`client.reads_in_turn.NodeLoop`.
+    """One wait for the first answer on the route of ``client``; see :class:`client.reads.node_loop.NodeLoop`.
 
     It ends with ``answered(address, answer)`` or ``given_up()``.  The loop of a stream's ``probe`` has that route, and
     no deadline of its own.

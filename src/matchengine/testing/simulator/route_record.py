@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from matchengine.replication.client.read_route import ReadRoute
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import GAPS, NEXT_NODE, STATED_CAUSE, TIMEOUTS
 from matchengine.testing.simulator.timeline import MS, SECOND

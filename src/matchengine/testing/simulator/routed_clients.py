@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from matchengine.replication.client.read_route import STREAM_FAILURES
+from matchengine.replication.client.reads.route import STREAM_FAILURES
 from matchengine.replication.raft.types import Index
 from matchengine.testing.simulator.client_streams import Connection
 from matchengine.testing.simulator.clients import BegunRead, ClientObserver, SimulatedClient

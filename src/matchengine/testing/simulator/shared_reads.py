@@ -15,7 +15,7 @@ import msgspec
 
 from matchengine.errors import MatchEngineError, StoppedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure
-from matchengine.replication.client.read_queue import QueuedRead, ReadQueue
+from matchengine.replication.client.nodes.read_queue import QueuedRead, ReadQueue
 from matchengine.replication.ingress.read_stream import ReadStream
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import SessionMachine

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final, Protocol
 
 from matchengine.errors import StoppedError
-from matchengine.replication.client.watches import REOPEN_S, SILENCE_S
+from matchengine.replication.client.reads.watches import REOPEN_S, SILENCE_S
 from matchengine.replication.ingress.watches import Update
 from matchengine.replication.raft.types import Index
 from matchengine.testing.simulator.client_streams import Connection

@@ -14,10 +14,10 @@ import grpc
 import msgspec
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.backup import backup_sources
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.grpc_calls import failure_text
+from matchengine.replication.client.admin.backup import backup_sources
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.grpc_calls import failure_text
 from matchengine.replication.storage.backup_file import read_header, unpack_files
 from matchengine.replication.storage.scratch_files import UntouchedFiles, file_system_for
 from matchengine.util.scratch import scratch_directory

@@ -16,9 +16,9 @@ import grpc
 
 from matchengine.cluster.processes import PROGRAM, ChildProcess, node_command
 from matchengine.errors import ClusterError, MatchEngineError
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.tools.chaos.certificates import Certificates
 from matchengine.tools.chaos.clocks import HostClocks

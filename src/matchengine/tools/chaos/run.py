@@ -16,8 +16,8 @@ import msgspec
 from matchengine.cluster.directories import work_directory
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import ExecType, Limit
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.member_status import probe_cluster
+from matchengine.replication.client.admin.member_status import probe_cluster
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.testing.linearizability import Verdict
 from matchengine.tools.audit.run import Audit, Findings
 from matchengine.tools.audit.sources import of_cluster

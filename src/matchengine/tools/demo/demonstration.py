@@ -20,7 +20,7 @@ from matchengine.errors import ClusterError
 from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.gateways.web.server.keys import KeyFile
-from matchengine.replication.client.server_role import MemberRole, role_of
+from matchengine.replication.client.nodes.server_role import MemberRole, role_of
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerLevels, LedgerVerdict, levels_of
 from matchengine.tools.demo.screen import LADDER_LEVELS, Picture, Screen
 from matchengine.up.traders.market import CASH, SYMBOL, list_with_assets

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from matchengine.exchange.types import Side
-from matchengine.replication.client.server_role import MemberRole
+from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.tools.demo.answer_ledger import LedgerTrade
 from matchengine.v1.exchange_pb2 import Level
 

@@ -19,7 +19,7 @@ from matchengine.readers.recordings.flash import load_flash
 from matchengine.readers.recordings.lobster import load_lobster
 from matchengine.readers.recordings.order_file import load_orders
 from matchengine.readers.recordings.workload import RecordingFormat, ReplayWorkload
-from matchengine.replication.client.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW
 from matchengine.tools.replay.comparison import lobster_trades, order_trades, trade_differences, write_trades
 from matchengine.tools.replay.files import ReportsFile, open_reports
 from matchengine.tools.replay.flash_reports import judge_flash

@@ -21,7 +21,7 @@ from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import KIND_ORDERS, MAX_COMMANDS
 from matchengine.exchange.types import Reason
 from matchengine.replication.auth.identity import AccessRole
-from matchengine.replication.client.session_client import SessionClient
+from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, above_share, used_for_another
 from matchengine.replication.transport.grpc_endpoints import MAX_REQUEST_BYTES
 from matchengine.v1 import exchange_pb2 as pb

@@ -17,7 +17,7 @@ import grpc
 
 from matchengine.errors import NoLeaderError
 from matchengine.exchange.instruments import Instrument
-from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.nodes.connecting import pause
 from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch, Movement
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import instrument_of

@@ -22,11 +22,11 @@ from matchengine.errors import (
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.levels import KEPT_CHOICES
-from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, Prepared
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.gathering import Gathering
-from matchengine.replication.client.grpc_stream import GrpcStream
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW, Prepared
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES, Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse

@@ -11,9 +11,9 @@ import grpc
 
 from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.reads_in_turn import NewStub, ReadsInTurn, StubCall
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.reads.node_loop import NewStub, ReadsInTurn, StubCall
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.replication.transport.local_reads import NotServedError, local_channel
 from matchengine.v1.exchange_pb2 import AssetsRequest, InstrumentsRequest, InstrumentsResponse
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 async def is_current(channel: grpc.aio.Channel) -> bool:
-    """See :data:`matchengine.replication.client.known_nodes.CurrencyProbe`."""
+    """See :data:`matchengine.replication.client.nodes.known_nodes.CurrencyProbe`."""
     try:
         await MarketDataStub(channel).Assets(AssetsRequest(index_only=True), timeout=ATTEMPT_S)
     except grpc.aio.AioRpcError:

@@ -13,11 +13,11 @@ import grpc
 
 from matchengine.errors import ForbiddenError, HistoryChangedError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
-from matchengine.replication.client.cluster_check import notice_upgrade
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import cancellation_check, require_temporary
-from matchengine.replication.client.read_route import STREAM_FAILURES, ReadRoute, no_leader
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.cluster_check import notice_upgrade
+from matchengine.replication.client.nodes.connecting import cancellation_check, require_temporary
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.waiting import waiting
+from matchengine.replication.client.reads.route import STREAM_FAILURES, ReadRoute, no_leader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse

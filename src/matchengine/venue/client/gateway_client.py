@@ -28,10 +28,10 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.gathering import Gathering
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW
-from matchengine.replication.client.session_client import SessionClient
+from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
+from matchengine.replication.client.commands.session_client import SessionClient
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER

@@ -14,7 +14,7 @@ from typing import Final, Generic, TypeVar
 from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.layout import MAX_BATCH_BYTES
-from matchengine.replication.client.gathering import Call
+from matchengine.replication.client.batching import Call
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.windows import Window
 from matchengine.venue.typed_records import ReportRow

@@ -11,7 +11,7 @@ from typing import Any, Generic, Self, TypeAlias, TypeVar
 
 from matchengine.exchange.checksum import LEVELS, book_checksum, queue_checksum
 from matchengine.exchange.decimals import format_units
-from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.nodes.connecting import pause
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub
 from matchengine.venue.client.feeds import FeedNodes

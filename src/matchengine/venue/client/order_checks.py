@@ -19,7 +19,7 @@ from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import Rule
-from matchengine.replication.client.refusals import UnknownNameError
+from matchengine.replication.client.nodes.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.packed_pages import open_rows

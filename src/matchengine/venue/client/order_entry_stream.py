@@ -9,11 +9,11 @@ import grpc
 
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header
 from matchengine.replication.auth.identity import ANY_NODE
-from matchengine.replication.client.command_queue import TIMEOUT_S
+from matchengine.replication.client.commands.command_queue import TIMEOUT_S
+from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames
+from matchengine.replication.client.commands.session import ClientSession
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
-from matchengine.replication.client.grpc_calls import Calls, failure
-from matchengine.replication.client.order_entry_frames import OrderEntryFrames
-from matchengine.replication.client.session import ClientSession
+from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.ingress.order_frames import ReportsFrame
 from matchengine.v1.exchange_pb2 import SubmitResponse
 
@@ -118,18 +118,18 @@ class OrderEntryStream(asyncio.Protocol):
     # --- FramesOwner -----------------------------------------------------------------------
 
     def resumed(self) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
         self._resumed.set()
         self._session.conversing(on=True)
 
     def answered(self, sequence: int, status: int, reports: ReportsFrame | None, part: SliceBounds | None) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
         self._driver.take(self, sequence, status, None if reports is None else _submitted(reports), part)
         if self._session.watch is not None:
             self._session.watch()
 
     def failed(self, why: CallFailure) -> None:
-        """See :class:`matchengine.replication.client.order_entry_frames.FramesOwner`."""
+        """See :class:`matchengine.replication.client.commands.order_entry_frames.FramesOwner`."""
         if not self.is_over:
             self._session.stream_failure = why.text
             self._driver.failed(self, why)

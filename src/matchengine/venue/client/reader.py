@@ -11,12 +11,12 @@ from typing import ParamSpec, Self, Unpack
 from matchengine import compat
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.distances import time_call
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.refusals import UnknownNameError
-from matchengine.replication.client.session import TIMEOUT_S
+from matchengine.replication.client.commands.session import TIMEOUT_S
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.distances import time_call
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2, journal_pb2, trading_time_pb2
 from matchengine.v1.exchange_pb2_grpc import FeedsStub

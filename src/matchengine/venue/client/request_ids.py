@@ -20,7 +20,7 @@ from secrets import token_bytes
 from typing import Final
 
 from matchengine.errors import BusyError, RefusedError
-from matchengine.replication.client.session import ClientSession, Prepared
+from matchengine.replication.client.commands.session import ClientSession, Prepared
 from matchengine.replication.ingress.request_ids import (
     REMEMBERED_S,
     above_share,

@@ -17,12 +17,12 @@ from typing import Any, Final
 from grpc.aio import EOF
 
 from matchengine.errors import MatchEngineError, NoLeaderError
-from matchengine.replication.client.cluster_check import confirm_cluster
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import pause
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.reads_in_turn import NodeLoop, UnservedError, explain_timeout
-from matchengine.replication.client.shared_reads import stub_on
+from matchengine.replication.client.nodes.batching_channel import stub_on
+from matchengine.replication.client.nodes.cluster_check import confirm_cluster
+from matchengine.replication.client.nodes.connecting import pause
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.reads.node_loop import NodeLoop, UnservedError, explain_timeout
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.venue.client.lag import Lag
 

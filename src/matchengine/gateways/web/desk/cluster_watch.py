@@ -14,12 +14,12 @@ import msgspec
 
 from matchengine.errors import NodeTooOldError, WrongClusterError
 from matchengine.gateways.web.server.connection import Backlog, WebConnection, text_frames
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.cluster_check import cluster_of, learn_cluster, replacement_of
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
-from matchengine.replication.client.version_window import require_supported
+from matchengine.replication.client.admin.member_status import ClusterStatus, MemberStatus, probe_cluster
+from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.nodes.cluster_check import cluster_of, learn_cluster, replacement_of
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.version_window import require_supported
 from matchengine.util.link_timeout import LinkTimeout
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.exchange_pb2 import TotalsRequest

@@ -31,7 +31,7 @@ from matchengine.gateways.web.market.candles import (
 )
 from matchengine.gateways.web.server.distant_past import DistantPast
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds, milliseconds_up
-from matchengine.replication.client.refusals import UnknownNameError
+from matchengine.replication.client.nodes.refusals import UnknownNameError
 from matchengine.util.shielding import shielded
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle

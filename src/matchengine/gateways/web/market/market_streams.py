@@ -23,7 +23,7 @@ from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConn
 from matchengine.gateways.web.server.lacking import STREAM_METHODS, lacking
 from matchengine.gateways.web.server.outcome import STOPPED, api_error_of
 from matchengine.gateways.web.server.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
-from matchengine.replication.client.refusals import UnauthenticatedError
+from matchengine.replication.client.nodes.refusals import UnauthenticatedError
 
 #: Streams of one connection.
 _MAX_STREAMS: Final = 200

@@ -20,8 +20,8 @@ from matchengine.gateways.web.server.limits import IntervalCounts, too_many
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.signatures import outside_window
 from matchengine.replication.auth.directory import CredentialsError
-from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.refusals import UnauthenticatedError
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.nodes.refusals import UnauthenticatedError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.request_batches import AboveShareError, KeyOwner

@@ -24,7 +24,7 @@ from matchengine.gateways.measurements import DENIED, FAILED, LATE, LIMITED, OVE
 from matchengine.gateways.web.server.api_errors import NOT_PERMITTED, TIMEOUT, ApiError
 from matchengine.gateways.web.server.limits import too_many
 from matchengine.gateways.web.server.numbers import milliseconds_up
-from matchengine.replication.client.refusals import UnauthenticatedError
+from matchengine.replication.client.nodes.refusals import UnauthenticatedError
 
 logger = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.page_limits import PageRequests, is_page
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.gateways.web.server.turns import RequestTurns
-from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
+from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
 from matchengine.venue.client.gateway_reader import GatewayReader

@@ -23,7 +23,7 @@ from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from matchengine.errors import MatchEngineError, SessionRefusedError
-from matchengine.replication.client.command_queue import (
+from matchengine.replication.client.commands.command_queue import (
     TIMEOUT_S,
     CommandQueue,
     MovedError,
@@ -42,7 +42,7 @@ from matchengine.replication.client.contracts import (
     SessionWorld,
     SliceBounds,
 )
-from matchengine.replication.client.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.nodes.leader_search import LeaderSearch, pause_s
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import LinkTimeout
 

@@ -16,9 +16,9 @@ import grpc
 import msgspec
 
 from matchengine.errors import StoppedError
-from matchengine.replication.client.leader_finder import cancellation_check
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.nodes.connecting import cancellation_check
+from matchengine.replication.client.reads.node_loop import ReadsInTurn
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub
 

@@ -19,16 +19,16 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import learn_cluster, require_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.grpc_calls import Calls, may_retry
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_search import LeaderSearch, pause_s
-from matchengine.replication.client.refusals import refusal
-from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.client.status_polls import first_status
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.cluster_check import learn_cluster, require_cluster
+from matchengine.replication.client.nodes.grpc_calls import Calls, may_retry
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.nodes.refusals import refusal
+from matchengine.replication.client.nodes.server_role import is_leader
+from matchengine.replication.client.nodes.status_polls import first_status
+from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
 from matchengine.replication.transport.grpc_threads import require_grpc_threads

@@ -12,10 +12,10 @@ from typing import Final, TypeVar
 import grpc
 import msgspec
 
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.cluster_check import cluster_of
+from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.server_role import MemberRole, role_in, role_of
+from matchengine.replication.client.nodes.cluster_check import cluster_of
+from matchengine.replication.client.nodes.server_role import MemberRole, role_in, role_of
 from matchengine.replication.contracts.backend import STALL_S
 from matchengine.replication.contracts.levels import Levels
 from matchengine.util.link_timeout import LinkTimeout

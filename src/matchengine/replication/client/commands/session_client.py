@@ -11,11 +11,11 @@ from matchengine.errors import (
     NotSentError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.grpc_stream import GrpcStream
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import parse_addresses
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW, ClientSession, NewStream, Wire
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, ClientSession, NewStream, Wire
+from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity, TlsPath
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
 
 C = TypeVar("C")
 A = TypeVar("A")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Final, Protocol
 
-from matchengine.replication.client.command_queue import CommandQueue
+from matchengine.replication.client.commands.command_queue import CommandQueue
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
@@ -40,7 +40,7 @@ class FramesOwner(Protocol):
         ...
 
     def answered(self, sequence: int, status: int, reports: ReportsFrame | None, part: SliceBounds | None) -> None:
-        """Take an answer, for :meth:`matchengine.replication.client.failover.SessionDriver.take`."""
+        """Take an answer, for :meth:`matchengine.replication.client.commands.failover.SessionDriver.take`."""
         ...
 
     def failed(self, why: CallFailure) -> None:

@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary, WeakSet
 import grpc
 
 from matchengine.replication.auth.method_roles import READS
-from matchengine.replication.client.read_queue import ReadQueue
+from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub

@@ -14,8 +14,8 @@ from typing import Final
 import grpc
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.member_status import go_duration_ms
+from matchengine.replication.client.admin.member_status import go_duration_ms
+from matchengine.replication.client.admin.operations import Admin
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 #: A node is given up if no leader has reached it for so long.  A snapshot may take longer: heartbeats go on beside it.

@@ -19,11 +19,11 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
-from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import adopt_identity, follow_successor, learn_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.distances import CallTimer, Distances
-from matchengine.replication.client.shared_reads import stub_on
+from matchengine.replication.client.nodes.batching_channel import stub_on
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.cluster_check import adopt_identity, follow_successor, learn_cluster
+from matchengine.replication.client.nodes.distances import CallTimer, Distances
 from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse

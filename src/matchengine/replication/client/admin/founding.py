@@ -13,10 +13,10 @@ from typing import Final
 import grpc
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.grpc_calls import failure_text
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.grpc_calls import failure_text
 from matchengine.v1.founding_pb2 import FoundRequest, WaitingRequest
 from matchengine.v1.founding_pb2_grpc import FoundingStub
 

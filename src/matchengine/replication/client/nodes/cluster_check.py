@@ -15,10 +15,10 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from matchengine.errors import WrongClusterError
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.client.version_window import is_supported
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.server_role import is_leader
+from matchengine.replication.client.nodes.version_window import is_supported
 from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 

@@ -21,9 +21,9 @@ from matchengine.errors import (
     RejectedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.grpc_calls import failure, failure_text
-from matchengine.replication.client.leader_finder import cancellation_check, pause
-from matchengine.replication.client.refusals import refusal
+from matchengine.replication.client.nodes.connecting import cancellation_check, pause
+from matchengine.replication.client.nodes.grpc_calls import failure, failure_text
+from matchengine.replication.client.nodes.refusals import refusal
 from matchengine.replication.contracts.failures import FailureReason, read_reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
 

@@ -20,8 +20,8 @@ from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
 from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
-from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.client.shared_reads import SharingChannel, stub_on
+from matchengine.replication.client.nodes.batching_channel import SharingChannel, stub_on
+from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.connection_check import ConnectionCheck
 from matchengine.replication.transport.grpc_endpoints import service_channel
@@ -72,8 +72,8 @@ class Channels:
     """Opens a channel at the first use of an address and keeps it; ``tls`` is a directory with a certificate.
 
     When the files in the directory have changed, new calls get new channels, which show the new certificate.
-    Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
-    Reads share a stream (:mod:`matchengine.replication.client.shared_reads`).
+    Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.nodes.cluster_check`).
+    Reads share a stream (:mod:`matchengine.replication.client.nodes.batching_channel`).
     A dead connection is replaced (:mod:`matchengine.replication.transport.connection_check`).
     For ``max_unread_bytes`` see :func:`transport.grpc_endpoints.service_channel`.
     """

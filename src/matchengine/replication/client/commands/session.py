@@ -32,20 +32,20 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
-from matchengine.replication.client.command_queue import (
+from matchengine.replication.client.commands.command_queue import (
     CommandQueue,
     LoneCommand,
     MovedError,
     NumberedCommand,
     rolled_back,
 )
+from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.opening import Opening
 from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
-from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import cancellation_check, no_leader
-from matchengine.replication.client.opening import Opening
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.connecting import cancellation_check, no_leader
+from matchengine.replication.client.nodes.grpc_calls import Calls, SessionCalls, failure
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
 
 logger = logging.getLogger(__name__)

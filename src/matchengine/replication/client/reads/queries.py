@@ -14,8 +14,8 @@ from math import inf
 from typing import Final, Protocol
 
 from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.replication.client.batching import Call, Gathering
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.gathering import Call, Gathering
 from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
 
 #: Queries of one request.  All full requests in flight, and the client's streams, fit the default quota of open calls.

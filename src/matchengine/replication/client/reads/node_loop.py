@@ -14,15 +14,15 @@ from typing import Any, Final, Generic, Self, TypeVar
 import grpc
 
 from matchengine.errors import NoLeaderError
-from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.grpc_calls import is_silence, may_retry
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.shared_reads import stub_on
-from matchengine.replication.client.version_window import may_be_too_old
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.batching_channel import stub_on
+from matchengine.replication.client.nodes.cluster_check import confirm_cluster, notice_upgrade
+from matchengine.replication.client.nodes.connecting import no_answer, pause, require_temporary
+from matchengine.replication.client.nodes.grpc_calls import is_silence, may_retry
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.version_window import may_be_too_old
+from matchengine.replication.client.nodes.waiting import waiting
+from matchengine.replication.client.reads.route import ReadRoute
 
 T = TypeVar("T")
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.contracts import PROBE_S
-from matchengine.replication.client.read_route import ReadRoute
-from matchengine.replication.client.reads_in_turn import ReadsInTurn, explain_timeout, unanswered
+from matchengine.replication.client.reads.node_loop import ReadsInTurn, explain_timeout, unanswered
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
 from matchengine.v1.machine_pb2_grpc import MachineStub
 

@@ -12,13 +12,13 @@ from typing import Any, Final, TypeVar
 import grpc
 
 from matchengine.errors import MatchEngineError, NodeTooOldError, UnknownOutcomeError, WrongClusterError
-from matchengine.replication.client.cluster_check import is_usable
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
-from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_search import pause_s
-from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.client.status_polls import MAX_PAUSE_S, first_status
-from matchengine.replication.client.version_window import is_too_old, too_old
+from matchengine.replication.client.nodes.cluster_check import is_usable
+from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.leader_search import pause_s
+from matchengine.replication.client.nodes.server_role import is_leader
+from matchengine.replication.client.nodes.status_polls import MAX_PAUSE_S, first_status
+from matchengine.replication.client.nodes.version_window import is_too_old, too_old
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
 from matchengine.replication.contracts.levels import SESSION_RULES, SUCCESSION
 from matchengine.v1 import machine_pb2 as pb

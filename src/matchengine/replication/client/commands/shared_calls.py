@@ -15,9 +15,9 @@ from sys import maxsize
 from typing import Final, Generic, TypeVar
 
 from matchengine.errors import NotSentError
-from matchengine.replication.client.gathering import Call, Gathering
-from matchengine.replication.client.shared_reads import rpc_error
-from matchengine.replication.client.single_commands import error_of
+from matchengine.replication.client.batching import Call, Gathering
+from matchengine.replication.client.commands.single_commands import error_of
+from matchengine.replication.client.nodes.batching_channel import rpc_error
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
 from matchengine.replication.sessions.costs import MIN_WINDOW
 from matchengine.v1 import machine_pb2 as pb

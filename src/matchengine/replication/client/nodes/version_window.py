@@ -14,7 +14,7 @@ from typing import Final
 import grpc
 
 from matchengine.errors import NodeTooOldError
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.failures import read_reason
 from matchengine.v1.cluster_pb2 import StatusResponse
 

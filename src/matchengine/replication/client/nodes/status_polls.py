@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: The longest pause between two polls of a node, while a client waits for a leader.

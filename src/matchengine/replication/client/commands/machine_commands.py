@@ -17,10 +17,10 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from matchengine.errors import StoppedError
-from matchengine.replication.client.command_queue import NumberedCommand
-from matchengine.replication.client.gathering import Call, Gathering
-from matchengine.replication.client.grpc_stream import GrpcStream
-from matchengine.replication.client.session import WINDOW, ClientSession, Ticket
+from matchengine.replication.client.batching import Call, Gathering
+from matchengine.replication.client.commands.command_queue import NumberedCommand
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
+from matchengine.replication.client.commands.session import WINDOW, ClientSession, Ticket
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
 from matchengine.replication.sessions import SESSION_OK
 from matchengine.replication.transport.bundles import MAX_REQUEST_BYTES

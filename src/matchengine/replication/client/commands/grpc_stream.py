@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 import grpc
 
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
-from matchengine.replication.client.grpc_calls import Calls, failure
+from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.contracts.failures import CARRIES_CALLS_KEY
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 
 if TYPE_CHECKING:
-    from matchengine.replication.client.command_queue import NumberedCommand
-    from matchengine.replication.client.session import ClientSession, Ticket
+    from matchengine.replication.client.commands.command_queue import NumberedCommand
+    from matchengine.replication.client.commands.session import ClientSession, Ticket
 
 C = TypeVar("C")
 A = TypeVar("A")

@@ -10,12 +10,12 @@ from typing import TypeVar
 import grpc
 
 from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
-from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.grpc_calls import failure_text
-from matchengine.replication.client.leader_finder import LeaderFinder, cancellation_check, parse_addresses, pause
-from matchengine.replication.client.session import TIMEOUT_S
-from matchengine.replication.client.waiting import waiting
+from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.nodes.connecting import LeaderFinder, cancellation_check, parse_addresses, pause
+from matchengine.replication.client.nodes.grpc_calls import failure_text
+from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import (

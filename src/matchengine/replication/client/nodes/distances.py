@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 import grpc
 
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.shared_reads import stub_on
+from matchengine.replication.client.nodes.batching_channel import stub_on
 from matchengine.replication.transport.nearness import is_near
 from matchengine.util import real_time
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest

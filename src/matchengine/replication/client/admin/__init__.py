@@ -1,0 +1,1 @@
+"""What an operator does with a cluster: status, members, founding and backups."""

@@ -1,0 +1,1 @@
+"""Finds the nodes of a cluster, and makes calls to them."""
