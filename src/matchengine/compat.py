@@ -49,7 +49,7 @@ MOVED: Final = {
     "matchengine.client.exchange": "matchengine.venue.client.exchange",
     "matchengine.client.feed_batches": "matchengine.venue.client.feed_batches",
     "matchengine.client.feeds": "matchengine.venue.client.feeds",
-    "matchengine.client.gathering": "matchengine.venue.client.gathering",
+    "matchengine.client.gathering": "matchengine.venue.client.callers",
     "matchengine.client.live_books": "matchengine.venue.client.live_books",
     "matchengine.client.order_entry_stream": "matchengine.venue.client.order_entry_stream",
     "matchengine.client.partners": "matchengine.venue.client.feeds",

@@ -11,8 +11,8 @@ from matchengine.exchange.levels import CONDITIONS
 from matchengine.sync import ExchangeClient
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import OrderWire
-from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
 from matchengine.venue.typed_commands import pack_commands
 
@@ -70,9 +70,9 @@ def test_each_rejection_has_its_reason_and_its_words(client):
 
 
 def test_any_number_of_the_largest_commands_can_be_sent_at_once(client):
-    orders = (STOP | {"text_id": f"{number:x>36}"} for number in range(MAX_GATHERED))
+    orders = (STOP | {"text_id": f"{number:x>36}"} for number in range(MAX_BATCHED))
     reports = client.send([pb.Command(account=1, new_order=each, conditions={}) for each in orders])
-    assert [(each.command, each.exec_type) for each in reports] == [(number, "0") for number in range(MAX_GATHERED)]
+    assert [(each.command, each.exec_type) for each in reports] == [(number, "0") for number in range(MAX_BATCHED)]
 
 
 def test_below_their_level_a_command_with_conditions_is_unknown():

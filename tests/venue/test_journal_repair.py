@@ -18,7 +18,7 @@ from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import GapError, NothingNewError, StoppedError, StorageError
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.client.nodes.batching_channel import SharingChannel
+from matchengine.replication.client.nodes.batching_channel import BatchingChannel
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
@@ -420,7 +420,7 @@ async def test_an_audit_gives_a_node_that_has_answered_the_same_long_time_for_ev
     await venue.trade()
     monkeypatch.setattr(sources, "backup_sources", AsyncMock(return_value=[node.config.address]))
     timeouts_s = {}
-    unary_unary = SharingChannel.unary_unary
+    unary_unary = BatchingChannel.unary_unary
 
     def noting_timeouts(channel, method, *codecs, **options):
         call = unary_unary(channel, method, *codecs, **options)
@@ -431,7 +431,7 @@ async def test_an_audit_gives_a_node_that_has_answered_the_same_long_time_for_ev
 
         return noted
 
-    monkeypatch.setattr(SharingChannel, "unary_unary", noting_timeouts)
+    monkeypatch.setattr(BatchingChannel, "unary_unary", noting_timeouts)
     source, _ = await audited(venue, "a")
     assert source.members == ["a"]
     assert timeouts_s == {"Status": {60}, "GetConfiguration": {60}, "Checkpoints": {60}}

@@ -4,7 +4,7 @@ import pytest
 
 from matchengine.bot_testing.embedded.venue import embed_venue
 from matchengine.errors import RefusedError, WrongClusterError
-from matchengine.replication.client.nodes.batching_channel import SharingChannel
+from matchengine.replication.client.nodes.batching_channel import BatchingChannel
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.transport.local_reads import local_channel
 from matchengine.up.venue_file.reading import read_venue
@@ -20,7 +20,7 @@ async def test_reads_need_no_stream_while_the_node_runs(tmp_path, monkeypatch):
                 await reader.depth("ACME")
             await reader.assets()
             with monkeypatch.context() as patches:
-                patches.delattr(SharingChannel, "_open_stream")
+                patches.delattr(BatchingChannel, "_open_stream")
                 assert (await reader.depth("BTCUSDT")).last_price == "60000.01"
                 assert (await reader.past_trades("BTCUSDT")).trades
             with pytest.raises(RefusedError, match="ACME"):

@@ -15,7 +15,7 @@ from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
-from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.venue.client.exchange import BUY
@@ -38,7 +38,7 @@ def counting(desk, monkeypatch):
                 real = getattr(owner, method)
                 monkeypatch.setattr(owner, method, lambda *given: at.trips.append(name) or real(*given))
 
-            count(Gathering, "_execute", "batch")
+            count(Batcher, "_execute", "batch")
             count(ReadsInTurn, "ask_along", "read")
             count(SessionLog, "_change", "numbers")
             yield at

@@ -97,7 +97,7 @@ async def market(nodes, authority_module, tmp_path):
 
 
 async def in_one_batch(gateway, requests):
-    gathering = gateway.orders._client._gathering
+    gathering = gateway.orders._client._batcher
     with patch.object(gathering, "_may_send", return_value=False):
         responses = asyncio.gather(*(request(gateway) for request in requests))
         await until(lambda: len(gathering._waiting) == len(requests))

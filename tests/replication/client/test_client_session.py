@@ -506,9 +506,9 @@ async def test_a_read_whose_time_ends_during_a_retry_reports_why_the_connection_
 
 
 async def test_queries_go_to_any_node_that_answers(memory_cluster, monkeypatch):
-    from matchengine.replication.client.reads import query_calls
+    from matchengine.replication.client.reads import queries
 
-    monkeypatch.setattr(query_calls, "PROBE_S", 0.1)
+    monkeypatch.setattr(queries, "PROBE_S", 0.1)
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
         await client.apply(b"x")
         assert await client.query(b"count") == b"1"

@@ -126,7 +126,7 @@ async def test_first_calls_share_one_session_keep_their_order_and_survive_those_
         client.timeout_s = TIMEOUT_S
         cancelled, *calls = [asyncio.create_task(client.apply(b"%d" % number)) for number in range(4)]
         submitted = asyncio.create_task(client.submit(b"4"))
-        await until(lambda: client._commands._gathering._calls_in_flight > 1)
+        await until(lambda: client._commands._batcher._calls_in_flight > 1)
         cancelled.cancel()
         cluster.leader = cluster.nodes[0]
         await asyncio.gather(*calls, await submitted)

@@ -13,8 +13,8 @@ from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.replication.server.errors import failure_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.batch_checks import MAX_TYPED_BYTES
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
-from matchengine.venue.client.gathering import MAX_GATHERED
 
 #: A retry would take so long that the test fails.
 LONG_S = 600.0
@@ -51,8 +51,8 @@ async def test_a_message_has_room_for_the_largest_commands(exchange_cluster):
         await client.add_instrument("ACME", "0.01", "1")
         answer = await client.apply([largest(number) for number in range(1, MAX_COMMANDS + 1)])
         assert [report.exec_type for report in answer.reports] == MAX_COMMANDS * ["8"]
-        reports = await client.send([largest(number) for number in range(1, MAX_GATHERED + 1)])
-        assert [report.exec_type for report in reports] == MAX_GATHERED * ["8"]
+        reports = await client.send([largest(number) for number in range(1, MAX_BATCHED + 1)])
+        assert [report.exec_type for report in reports] == MAX_BATCHED * ["8"]
 
 
 async def test_calls_with_more_than_a_node_reads_end_at_once_and_spoil_nothing(exchange_cluster):

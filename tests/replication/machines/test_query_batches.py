@@ -95,7 +95,7 @@ async def test_concurrent_queries_get_their_own_results_and_errors(single, setti
     assert "cannot take these arguments" in str(number)
 
 
-async def test_gathered_queries_say_why_they_time_out_and_end_with_their_client(single):
+async def test_batched_queries_say_why_they_time_out_and_end_with_their_client(single):
     (node,) = await single.start()
     async with Client(single.addresses, timeout_s=TIMEOUT_S) as client:
         node._raft.read_index = asyncio.Event().wait

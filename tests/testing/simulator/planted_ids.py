@@ -1,6 +1,6 @@
 """Bugs in gathered calls with request ids, of the library and of the exchange."""
 
-from planted_gathering import FAILOVERS, failing_over
+from planted_batching import FAILOVERS, failing_over
 from planting import Planted, edited, like
 
 from matchengine.replication.client.commands.shared_calls import SharedCalls
@@ -31,7 +31,7 @@ LIBRARY = (
 
 EXCHANGE = (
     bug("orders overtake a batch with ids that has to be sent again",
-        edited(ExchangeClient._send_gathered, {"async with self._sending:": "if True:"}), "after a later call"),
+        edited(ExchangeClient._send_batch, {"async with self._sending:": "if True:"}), "after a later call"),
     bug("two calls with one id share a batch",
         edited(ClientIds._prepare, {"by_id.setdefault(caller.id_key,": "by_id.setdefault(caller.contents_key,"}),
         "again|first result"),

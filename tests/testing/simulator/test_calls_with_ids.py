@@ -7,13 +7,13 @@ import pytest
 from id_clients import LibraryClient, Trader
 from id_rules import OrderIdRules, RequestIdRules
 from planted import check_caught, plain
-from planted_gathering import FAILOVERS
+from planted_batching import FAILOVERS
 from planted_ids import EXCHANGE, LIBRARY, failing_over_with_ids, with_ids
 from planting import F, around, like, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import StoreWorkload
 
-from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.nodes import connecting
 from matchengine.replication.server import own_session
 from matchengine.replication.sessions import MAX_SESSION_ID
@@ -77,14 +77,14 @@ def clients_with_ids(monkeypatch):
         world.clients += [world.workload.client(world, loop, recent, world.client_count + each) for each in (1, 2)]
         original(world)
 
-    def send_after_wait(original, gathering):
-        before = len(gathering._in_flight)
-        original(gathering)
+    def send_after_wait(original, batcher):
+        before = len(batcher._in_flight)
+        original(batcher)
         for world, _ in running:
-            world.count("batches sent by the timer", len(gathering._in_flight) - before)
+            world.count("batches sent by the timer", len(batcher._in_flight) - before)
 
     around(World, "start", start)(monkeypatch)
-    around(Gathering, "_send_after_wait", send_after_wait)(monkeypatch)
+    around(Batcher, "_send_after_wait", send_after_wait)(monkeypatch)
     # In a simulated process, a witness stands between the sessions and the exchange.
     monkeypatch.setattr(order_entry, "recorded_exchange_of", lambda node: node.process.user)
     monkeypatch.setattr(order_entry, "engine_of", lambda node: node.process.user.engine)

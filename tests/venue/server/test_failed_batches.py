@@ -160,7 +160,7 @@ async def test_an_order_that_has_failed_behind_many_batches_is_never_sent(venue,
         sending = [gateway.execute([], key=new_key(number)) for number in range(MAX_MESSAGES)]
         last = gateway.execute(bid("last"))
         await until(lambda: session_of(gateway).in_flight == MAX_MESSAGES)
-        gateway._gathering._callers()[-1].fail(TimeoutError())
+        gateway._batcher._callers()[-1].fail(TimeoutError())
         with pytest.raises(NoLeaderError):
             await last
         node.engine.hold = False
@@ -178,4 +178,4 @@ async def test_a_gateway_that_closes_while_it_opens_its_session_fails_its_orders
             await asyncio.sleep(0)
         await gateway.close()
         assert await fates([sending]) == [StoppedError]
-        assert (gateway._client, gateway._gathering._in_flight) == (None, {})
+        assert (gateway._client, gateway._batcher._in_flight) == (None, {})

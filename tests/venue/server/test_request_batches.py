@@ -16,9 +16,9 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.client.gateway_client import GatewayClient
-from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.client.order_wire import OrderWire
 from matchengine.venue.client.windows import Window
 from matchengine.venue.server import exchange_services
@@ -230,7 +230,7 @@ async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated
     async with venue() as (gateway, node, _), ExchangeClient(node.served_at) as operator:
         await operator.add_instrument("NEW", "1", "1")
         # No two of these requests fit into one batch.
-        size = MAX_GATHERED // 2 + 1
+        size = MAX_BATCHED // 2 + 1
         await deposit(node, BUYER, "USD", 3 * size * 10)
         first, second, third = (
             request(number, *(order(f"o{number}-{each}") for each in range(size))) for number in (1, 2, 3)

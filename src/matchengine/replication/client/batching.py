@@ -53,7 +53,7 @@ class Call(Generic[T]):
 C = TypeVar("C", bound=Call[Any])
 
 
-class Gathering(Generic[C]):
+class Batcher(Generic[C]):
     """Gives ``send`` the callers that wait, as far as they fit into ``max_room``.
 
     ``send`` returns those that have to be sent again, which keep their place before all that wait.

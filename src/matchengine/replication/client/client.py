@@ -11,7 +11,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 import grpc
 
 from matchengine.errors import RefusedError, SessionRefusedError, StoppedError
-from matchengine.replication.client.commands.machine_commands import BatchingStream, GatheredCommands
+from matchengine.replication.client.commands.machine_commands import BatchedCommands, BatchingStream
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
 from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.client.commands.shared_calls import SharedCalls
@@ -19,8 +19,7 @@ from matchengine.replication.client.commands.single_commands import error_of, un
 from matchengine.replication.client.nodes.channel_pool import TlsPath
 from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.replication.client.reads.node_loop import ReadsInTurn
-from matchengine.replication.client.reads.queries import GatheredQueries
-from matchengine.replication.client.reads.query_calls import QueryCalls
+from matchengine.replication.client.reads.queries import BatchedQueries, QueryCalls
 from matchengine.replication.client.reads.watches import ClientWatches
 from matchengine.replication.ingress.request_ids import check_request_id
 from matchengine.replication.machines.machine import Machine, codec_of
@@ -117,12 +116,12 @@ class Client(SessionClient[bytes, bytes]):
         super().__init__(
             MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls, new_stream=BatchingStream
         )
-        self._commands = GatheredCommands(self.session, window)
+        self._commands = BatchedCommands(self.session, window)
         self._id_calls = SharedCalls(self._execute)
         #: Each command with an id counts as a call, and more at a time would only get the client's calls refused.
         self._id_window = asyncio.Semaphore(window)
         reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
-        self._queries = GatheredQueries(QueryCalls(reads, lambda: self.session.leader))
+        self._queries = BatchedQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
         self.session.is_self_renewing = True
         self.session.reports_gaps = True

@@ -21,10 +21,10 @@ from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.server.applied_commands import AppliedCommands, commands_in, memory_for, require_single
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import streaming, unary
+from matchengine.replication.server.execute_batches import execute_all
 from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.replication.server.query_batches import serve_batch
 from matchengine.replication.server.sessions import sessions_of
-from matchengine.replication.server.shared_calls import execute_all
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
 from matchengine.replication.sessions import MAX_COMMAND_BYTES

@@ -22,7 +22,7 @@ from matchengine.errors import (
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.levels import KEPT_CHOICES
-from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, Prepared
 from matchengine.replication.client.contracts import ATTEMPT_S
@@ -33,10 +33,10 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client.arguments import DecimalValue, OrderTerms, decimal_text, set_client_id, whole_number
 from matchengine.venue.client.batch_checks import check_batch, check_commands, check_recv_window
+from matchengine.venue.client.callers import MAX_BATCHED, Caller, Recipients, copies
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.futures import FuturesClient
-from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Recipients, copies
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_constants import BUY as BUY  # noqa: PLC0414
 from matchengine.venue.client.order_constants import DAY as DAY  # noqa: PLC0414
@@ -140,8 +140,8 @@ class ExchangeClient(FuturesClient):
         #: Keeps calls in order.  A batch with request ids has to be sent again if the instruments have changed, so
         #: nothing follows it until its response has come.
         self._sending = asyncio.Lock()
-        self._gathering = Gathering[Caller[pb.Report]](
-            self._send_gathered, max_room=MAX_GATHERED, max_in_flight=window, is_blocked=self._sending.locked
+        self._batcher = Batcher[Caller[pb.Report]](
+            self._send_batch, max_room=MAX_BATCHED, max_in_flight=window, is_blocked=self._sending.locked
         )
         self.session.is_self_renewing = True
         if recv_window_s is not None:
@@ -189,7 +189,7 @@ class ExchangeClient(FuturesClient):
             await self._complete(response.reports, command)
         return response
 
-    async def _send_gathered(self, callers: list[Caller[pb.Report]]) -> tuple[()]:
+    async def _send_batch(self, callers: list[Caller[pb.Report]]) -> tuple[()]:
         """Send the callers in order; neighbours share a batch if they all have a request id, or none has."""
         responses = []
         async with self._sending:
@@ -245,7 +245,7 @@ class ExchangeClient(FuturesClient):
         listing.learn(pb.Listing(level=levels.machine))
 
     def _take(self, recipients: Recipients[pb.Report], response: pb.SubmitResponse) -> None:
-        """Take the next slice of the response to gathered commands."""
+        """Take the next slice of the response to a batch."""
         if response.status == SESSION_STATUS_LATE:
             _fail(recipients.callers, too_late())
             return
@@ -299,16 +299,16 @@ class ExchangeClient(FuturesClient):
         if request_id is not None and commands:
             return await self._send_once(commands, window, request_id)
         reports: list[pb.Report] = []
-        most = MAX_GATHERED // 2  # conditions and futures terms take further records
+        most = MAX_BATCHED // 2  # conditions and futures terms take further records
         if len(commands) > most and not any(
             each.HasField("conditions") or each.HasField("futures") for each in commands
         ):
-            most = MAX_GATHERED
+            most = MAX_BATCHED
         try:
             for start in range(0, len(commands), most):
                 self.session.begin_call()
                 caller: Caller[pb.Report] = Caller(commands[start : start + most], window, self.timeout_s, start)
-                self._gathering.add(caller)
+                self._batcher.add(caller)
                 reports += await caller.future
         except TimeoutError:
             raise self._no_answer(is_sent=caller.is_sent or start > 0) from None
@@ -325,7 +325,7 @@ class ExchangeClient(FuturesClient):
     ) -> list[pb.Report]:
         self.session.begin_call()
         caller = CallerWithId(commands, window, self.timeout_s, request_id, self.channels.identity())
-        self._gathering.add(caller)
+        self._batcher.add(caller)
         try:
             reports = await caller.future
         except TimeoutError:

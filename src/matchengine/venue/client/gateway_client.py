@@ -28,7 +28,7 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
 from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
@@ -39,9 +39,9 @@ from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
 from matchengine.venue.client.batch_checks import check_commands
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.complete_reports import complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
-from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.lost_outcomes import OutcomeLostError, unreadable
 from matchengine.venue.client.order_wire import Batch, OrderWire
@@ -101,7 +101,7 @@ class GatewayClient:
         self._client: _Session | None = None
         # A second batch could overtake a request that has to be sent again.  So under load, a request waits for up to
         # one round trip before its own begins.
-        self._gathering = Gathering(self._send, max_room=inf, max_in_flight=1)
+        self._batcher = Batcher(self._send, max_room=inf, max_in_flight=1)
 
     @property
     def leader(self) -> str:
@@ -127,7 +127,7 @@ class GatewayClient:
 
     async def close(self) -> None:
         """Fail all requests, and end the session."""
-        await self._gathering.stop(StoppedError("the gateway has closed its session"))
+        await self._batcher.stop(StoppedError("the gateway has closed its session"))
         await self._close_session()
 
     # --- requests --------------------------------------------------------------------------
@@ -151,7 +151,7 @@ class GatewayClient:
         """
         check_commands(commands)
         request = Request(commands, window, self._timeout_s if timeout_s is None else timeout_s, key, owner)
-        self._gathering.add(request)
+        self._batcher.add(request)
         return self._reports_of(request, is_key_shared=owner.is_shared)
 
     async def probe(self, made_ns: int = 1) -> None:
@@ -162,7 +162,7 @@ class GatewayClient:
     async def claim(self, key: pb.IdempotencyKey, timeout_s: float) -> bool:
         """Use a key up, and return whether it was unused.  A cluster without tables calls every key unused."""
         request = Request([], None, timeout_s, key)
-        self._gathering.add(request)
+        self._batcher.add(request)
         await self._response_to(request)
         return not request.is_repetition
 
@@ -172,7 +172,7 @@ class GatewayClient:
         if not is_usual:
             if self._needs_second_key(request, reports, is_key_shared=is_key_shared):
                 request = _under_second_key(request)
-                self._gathering.add(request)
+                self._batcher.add(request)
                 reports = await self._response_to(request)
             self._require_outcome(request, reports)
         return await self._completed(reports, request) if any(map(is_short, reports)) else reports
@@ -310,14 +310,14 @@ class GatewayClient:
         """Batches that keep the order of the requests."""
         has_tables = self._has_tables()
         rows: list[Request] = []
-        room = MAX_GATHERED
+        room = MAX_BATCHED
         for request in requests:
             could_be_doubled = not self._finds_second_keys and request.key is not None
             goes_alone = request.is_repetition or could_be_doubled or not has_tables
             if rows and (goes_alone or request.room > room or (request.key is None) != (rows[0].key is None)):
                 yield in_table(rows, self._listing), Outcomes(rows)
                 rows = []
-                room = MAX_GATHERED
+                room = MAX_BATCHED
             if goes_alone:
                 yield alone(request, self._listing), Outcomes([request], is_alone=True)
             else:

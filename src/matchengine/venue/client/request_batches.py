@@ -24,9 +24,9 @@ from matchengine.v1.machine_pb2 import (
     SESSION_STATUS_LATE,
     SESSION_STATUS_OK,
 )
+from matchengine.venue.client.callers import Caller, Recipients
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.feed_batches import instrument_of
-from matchengine.venue.client.gathering import Caller, Recipients
 from matchengine.venue.client.lost_outcomes import unreadable
 from matchengine.venue.client.order_wire import TimedBatch, typed_request
 from matchengine.venue.client.windows import Window, too_late

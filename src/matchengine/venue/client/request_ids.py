@@ -32,7 +32,7 @@ from matchengine.replication.ingress.request_ids import (
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_KEY_USED, SESSION_STATUS_LATE, SESSION_STATUS_OK
-from matchengine.venue.client.gathering import MAX_GATHERED, Caller, Recipients, copies
+from matchengine.venue.client.callers import MAX_BATCHED, Caller, Recipients, copies
 from matchengine.venue.client.order_wire import Batch, TimedBatch, typed_request
 from matchengine.venue.client.request_batches import Listing, rows_in
 from matchengine.venue.client.windows import Window, too_late
@@ -52,7 +52,7 @@ class CallerWithId(Caller[pb.Report]):
     ) -> None:
         super().__init__(commands, window, timeout_s)
         self.room += 1  # for its two rows
-        if self.room > MAX_GATHERED:
+        if self.room > MAX_BATCHED:
             raise RefusedError(f"commands: {len(commands)} do not fit the one batch of a request_id; split the call")
         if any(command.HasField("session") for command in commands):
             raise RefusedError("commands: one with a gateway's session cannot have a request_id")

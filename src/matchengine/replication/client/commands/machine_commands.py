@@ -17,7 +17,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from matchengine.errors import StoppedError
-from matchengine.replication.client.batching import Call, Gathering
+from matchengine.replication.client.batching import Batcher, Call
 from matchengine.replication.client.commands.command_queue import NumberedCommand
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.commands.session import WINDOW, ClientSession, Ticket
@@ -80,13 +80,13 @@ class _Submission(Call[None]):
 _Caller: TypeAlias = CommandCall | _Submission
 
 
-class GatheredCommands:
+class BatchedCommands:
     """Passes commands to ``session`` in batches; a ``window`` below the default also limits their size."""
 
     def __init__(self, session: ClientSession[bytes, bytes], window: int) -> None:
         self._session = session
         max_room = window if window < WINDOW else _BATCH_ROOM
-        self._gathering = Gathering[_Caller](
+        self._batcher = Batcher[_Caller](
             self._send,
             max_room=max_room,
             max_in_flight=window,
@@ -96,12 +96,12 @@ class GatheredCommands:
     @property
     def has_waiting(self) -> bool:
         """Whether a command that went straight to the session would overtake others."""
-        return self._gathering.has_waiting
+        return self._batcher.has_waiting
 
     def add(self, command: bytes, timeout_s: float) -> CommandCall:
         """Queue a valid command; the future of the call gets its answer."""
         call = CommandCall(command, timeout_s)
-        self._gathering.add(call)
+        self._batcher.add(call)
         return call
 
     async def submit(
@@ -110,13 +110,13 @@ class GatheredCommands:
         """See :meth:`ClientSession.submit`; the command does not overtake those that wait for a batch."""
         answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
         submission = _Submission(command, Ticket(answer, heard, keeps=keeps), inf if timeout_s is None else timeout_s)
-        self._gathering.add(submission)
+        self._batcher.add(submission)
         await submission.future
         return answer
 
     async def close(self) -> None:
         """Fail all callers with StoppedError."""
-        await self._gathering.stop(StoppedError("the client was closed"))
+        await self._batcher.stop(StoppedError("the client was closed"))
 
     async def _send(self, callers: list[_Caller]) -> Sequence[_Caller]:
         await self._session.submit_batch(

@@ -15,7 +15,7 @@ from sys import maxsize
 from typing import Final, Generic, TypeVar
 
 from matchengine.errors import NotSentError
-from matchengine.replication.client.batching import Call, Gathering
+from matchengine.replication.client.batching import Batcher, Call
 from matchengine.replication.client.commands.single_commands import error_of
 from matchengine.replication.client.nodes.batching_channel import rpc_error
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
@@ -45,7 +45,7 @@ class SharedCalls(Generic[Q]):
 
     def __init__(self, call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]]) -> None:
         self._call: Callable[[Callable[[], Q]], Awaitable[pb.ExecuteResponse]] = call
-        self._gathering: Gathering[_Caller[Q]] = Gathering(
+        self._batcher: Batcher[_Caller[Q]] = Batcher(
             self._send, max_room=MAX_BATCH_COMMANDS, max_calls=lambda: self._window
         )
         #: How many commands the leader wants in flight.
@@ -58,7 +58,7 @@ class SharedCalls(Generic[Q]):
     async def execute(self, request: Q) -> bytes:
         """The machine's answer to one attempt at a command."""
         caller = _Caller(request)
-        self._gathering.add(caller)
+        self._batcher.add(caller)
         return await caller.future
 
     async def _send(self, callers: list[_Caller[Q]]) -> Sequence[_Caller[Q]]:

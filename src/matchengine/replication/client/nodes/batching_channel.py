@@ -33,7 +33,7 @@ _CODES: Final = {code.value[0]: code for code in grpc.StatusCode}
 _TIMED_OUT: Final = ReadResult(code=grpc.StatusCode.DEADLINE_EXCEEDED.value[0], details="Deadline Exceeded")
 
 
-class SharingChannel:
+class BatchingChannel:
     """Has the methods of ``channel`` to ``address``.  Its messages name the cluster that ``cluster_id`` returns."""
 
     def __init__(self, address: str, channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> None:
@@ -99,8 +99,8 @@ def rpc_error(code: int, details: str, metadata: Mapping[str, str]) -> grpc.aio.
 
 
 def stub_on(channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) -> S:
-    """The stub of a service on a :class:`SharingChannel`, which keeps it: making one takes longer than a read."""
-    stubs = cast("SharingChannel", channel).stubs
+    """The stub of a service on a :class:`BatchingChannel`, which keeps it: making one takes longer than a read."""
+    stubs = cast("BatchingChannel", channel).stubs
     if (stub := stubs.get(kind)) is None:
         stub = stubs[kind] = kind(channel)
     return cast("S", stub)

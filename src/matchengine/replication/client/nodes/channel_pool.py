@@ -20,7 +20,7 @@ from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
 from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
-from matchengine.replication.client.nodes.batching_channel import SharingChannel, stub_on
+from matchengine.replication.client.nodes.batching_channel import BatchingChannel, stub_on
 from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.connection_check import ConnectionCheck
@@ -96,10 +96,10 @@ class Channels:
                 "commands and clients need at least the role viewer"
             )
         self._credentials = current(self._tls)
-        self._channels: dict[str, SharingChannel] = {}
+        self._channels: dict[str, BatchingChannel] = {}
         self._by_name: dict[str, RenewedChannel] = {}
         #: Also of the channels from before a change, whose calls go on; gRPC ends a connection that is not used.
-        self._checks: dict[SharingChannel, ConnectionCheck] = {}
+        self._checks: dict[BatchingChannel, ConnectionCheck] = {}
         #: The checks of TLS that are running, by address.
         self._explaining: dict[str, asyncio.Task[str]] = {}
         self._next_probes: asyncio.TimerHandle | None = None
@@ -112,7 +112,7 @@ class Channels:
         """Whether the node has said with its last results of reads that it leads."""
         return address in self._channels and self._channels[address].is_to_leader
 
-    def _get(self, address: str) -> SharingChannel:
+    def _get(self, address: str) -> BatchingChannel:
         if self._tls is not None and self._tls.current is not self._credentials:
             self._credentials = self._tls.current
             self._channels.clear()
@@ -123,7 +123,7 @@ class Channels:
             if renewed.has_name:
                 self._by_name[address] = renewed
             naming = for_cluster(plain, lambda: self.cluster.id)
-            channel = self._channels[address] = SharingChannel(address, naming, lambda: self.cluster.id)
+            channel = self._channels[address] = BatchingChannel(address, naming, lambda: self.cluster.id)
             self._checks[channel] = ConnectionCheck(address, renewed, channel.leave_stream)
         return channel
 

@@ -8,23 +8,26 @@ caller waits for it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from math import inf
 from typing import Final, Protocol
 
-from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.batching import Call, Gathering
-from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError
+from matchengine.replication.client.batching import Batcher, Call
+from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
+from matchengine.replication.client.reads.node_loop import ReadsInTurn, explain_timeout, unanswered
+from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.v1.machine_pb2 import QueryRequest, QueryResponse
+from matchengine.v1.machine_pb2_grpc import MachineStub
 
 #: Queries of one request.  All full requests in flight, and the client's streams, fit the default quota of open calls.
-MAX_GATHERED: Final = 120
+MAX_BATCHED: Final = 120
 #: A larger query gets a request of its own, so that a full request fits into a message of the stream of reads.
 MAX_QUERY_BYTES: Final = 1536
 #: An older node answers only the first query of a request, which costs the others a round trip.  So queries go singly
 #: for this time, after which the nodes may have been upgraded.
-_UNGATHERED_S: Final = 10.0
+_UNBATCHED_S: Final = 10.0
 
 #: A query's answer; None if the query has to be sent in a request of its own.
 _Answer = bytes | None
@@ -51,16 +54,16 @@ class _Query(Call[_Answer]):
         self.timeout_s = timeout_s
 
 
-class GatheredQueries:
+class BatchedQueries:
     """The queries of one client."""
 
     def __init__(self, transport: QueryTransport) -> None:
         self._transport = transport
         # A confirmation costs as much as dozens of queries.  If a second request left at once, callers would stay in
         # two groups, and each group would pay for one.
-        self._gathering = Gathering(self._send, max_room=MAX_GATHERED, prompt_batches=1)
+        self._batcher = Batcher(self._send, max_room=MAX_BATCHED, prompt_batches=1)
         self._callers = 0
-        #: When each gathered request in flight was sent, oldest first.
+        #: When each batch in flight was sent, oldest first.
         self._sent_s: list[float] = []
         self._met_older_node_s = -inf
 
@@ -68,9 +71,9 @@ class GatheredQueries:
         """The machine's answer to one query."""
         self._callers += 1
         try:
-            if self._may_gather(data):
+            if self._may_batch(data):
                 query = _Query(data, timeout_s)
-                self._gathering.add(query)
+                self._batcher.add(query)
                 try:
                     answer = await query.future
                 except TimeoutError:
@@ -84,15 +87,15 @@ class GatheredQueries:
             self._callers -= 1
 
     async def stop(self, error: MatchEngineError) -> None:
-        """Fail the gathered queries, and end their requests."""
-        await self._gathering.stop(error)
+        """Fail the batched queries, and end their requests."""
+        await self._batcher.stop(error)
 
-    def _may_gather(self, data: object) -> bool:
+    def _may_batch(self, data: object) -> bool:
         is_small = isinstance(data, bytes) and len(data) <= MAX_QUERY_BYTES
         if self._callers == 1 or not is_small:
             return False
         now_s = asyncio.get_running_loop().time()
-        has_older_node = now_s - self._met_older_node_s < _UNGATHERED_S
+        has_older_node = now_s - self._met_older_node_s < _UNBATCHED_S
         return not (has_older_node or self._is_stalled(now_s))
 
     def _is_stalled(self, now_s: float) -> bool:
@@ -161,3 +164,39 @@ async def _while_awaited(queries: Sequence[_Query]) -> AsyncIterator[None]:
         finally:
             is_in_block = False
             awaited.clear()
+
+
+class QueryCalls:
+    """A :class:`QueryTransport` that asks each new ``leader`` first, while that node leads."""
+
+    def __init__(self, reads: ReadsInTurn, leader: Callable[[], str]) -> None:
+        self._reads = reads
+        self._leader = leader
+        self._followed = ""
+        #: The routes of the calls in flight, oldest first.
+        self._routes: dict[ReadRoute, None] = {}
+
+    async def send(self, request: QueryRequest, timeout_s: float) -> QueryResponse:
+        """The first response of a node; raises as :meth:`ReadsInTurn.ask`."""
+        # A session without commands learns of a new leader late, while the former one may be taking a long snapshot.
+        if self._leader() != self._followed:
+            self._followed = self._leader()
+            self._reads = self._reads.beginning_at(self._followed)
+        reads = self._reads
+        order = reads.next_nodes()
+        route = ReadRoute(order, reads.next_nodes, timeout_s, asyncio.get_running_loop().time())
+        self._routes[route] = None
+        try:
+            response: QueryResponse = await reads.ask(
+                order, lambda stub: stub.Query(request, timeout=timeout_s), MachineStub, PROBE_S, route=route
+            )
+        finally:
+            del self._routes[route]
+        return response
+
+    async def timeout_error(self, timeout_s: float) -> NoLeaderError:
+        """The error with the reasons of the oldest call, which has seen the most failures."""
+        oldest = next(iter(self._routes), None)
+        if oldest is None:
+            return unanswered(timeout_s, "earlier queries of this client have taken that time")
+        return unanswered(timeout_s, await explain_timeout(self._reads.nodes, oldest))

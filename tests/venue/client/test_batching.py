@@ -21,8 +21,8 @@ from matchengine.replication.client.commands.session import WINDOW
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
-from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.server import order_entry
 from shifted_loop import on_shifted_loop
 
@@ -86,7 +86,7 @@ async def client(session, loop):
         if not batch.answer.done():
             batch.complete()
     await loop.passes(0)
-    assert client._gathering._timer is None
+    assert client._batcher._timer is None
     await client.channels.close()
 
 
@@ -148,7 +148,7 @@ async def test_calls_behind_a_batch_with_request_ids_share_the_next_batch(client
 
 @on_shifted_loop
 async def test_full_batches_do_not_wait_for_answers(client, session, loop):
-    tasks = [call(client, account, MAX_GATHERED) for account in range(10)] + [call(client, 10)]
+    tasks = [call(client, account, MAX_BATCHED) for account in range(10)] + [call(client, 10)]
     await loop.passes(0)
     assert [batch.accounts[0] for batch in session.batches] == list(range(8))
     for batch in session.batches[:7]:
@@ -179,16 +179,16 @@ async def test_callers_that_were_answered_together_send_together_again(client, s
 
 @on_shifted_loop
 async def test_the_commands_of_a_call_stay_together_and_a_batch_fits_an_entry(client, session, loop):
-    most = [call(client, 1, MAX_GATHERED - 9), call(client, 2, 10), call(client, 3, 2 * MAX_GATHERED + 1)]
+    most = [call(client, 1, MAX_BATCHED - 9), call(client, 2, 10), call(client, 3, 2 * MAX_BATCHED + 1)]
     await loop.passes(0)
     first, second, _ = session.batches
-    assert first.accounts == [1] * (MAX_GATHERED - 9)
+    assert first.accounts == [1] * (MAX_BATCHED - 9)
     assert second.accounts == [2] * 10
     for number in range(5):
         session.batches[number].complete()
         await loop.passes(0)
-    assert [len(batch.commands) for batch in session.batches[2:]] == [MAX_GATHERED, MAX_GATHERED, 1]
-    assert positions(await most[2]) == list(range(2 * MAX_GATHERED + 1))
+    assert [len(batch.commands) for batch in session.batches[2:]] == [MAX_BATCHED, MAX_BATCHED, 1]
+    assert positions(await most[2]) == list(range(2 * MAX_BATCHED + 1))
 
 
 # --- reports -------------------------------------------------------------------------------
@@ -222,7 +222,7 @@ async def test_a_report_that_is_kept_does_not_keep_those_of_other_callers(client
 # --- errors --------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("count", [1, MAX_GATHERED + 1])
+@pytest.mark.parametrize("count", [1, MAX_BATCHED + 1])
 @on_shifted_loop
 async def test_a_bad_command_is_refused_to_its_caller_alone_before_anything_is_sent(client, session, loop, count):
     good = call(client, 1)
@@ -270,7 +270,7 @@ async def test_the_reports_for_a_caller_that_gave_up_are_not_collected(client, s
 
 @on_shifted_loop
 async def test_the_time_allowed_is_that_of_each_caller_and_starts_again_with_its_reports(client, session, loop):
-    client._gathering._max_in_flight = 2
+    client._batcher._max_in_flight = 2
     tasks = [call(client, 1), call(client, 2)]
     await loop.passes(0)
     await loop.passes(6)
@@ -290,7 +290,7 @@ async def test_the_time_allowed_is_that_of_each_caller_and_starts_again_with_its
     for task in tasks:
         with pytest.raises(UnknownOutcomeError, match="no answer within 10 s; the command may still take effect"):
             await task
-    assert not client._gathering._waiting, "the fourth is not sent any more"
+    assert not client._batcher._waiting, "the fourth is not sent any more"
     last = call(client, 5)
     session.batches[0].report(0, 1)
     await loop.passes(0)
@@ -323,12 +323,12 @@ def test_another_event_loop_is_refused_at_once_whatever_was_in_flight():
     client = ExchangeClient(NOWHERE)
 
     async def leave():
-        client._gathering._session = ScriptedSession()
+        client._batcher._session = ScriptedSession()
         for account in range(3):
             call(client, account)
             for _ in range(5):
                 await asyncio.sleep(0)
-        client._gathering._session = client.session
+        client._batcher._session = client.session
         client.session._loop = asyncio.get_running_loop()
 
     async def come_back():
@@ -390,7 +390,7 @@ def possible_executions(outcome, count):
 @on_shifted_loop
 @pytest.mark.parametrize("first", FATES)
 @pytest.mark.parametrize(
-    "counts", [[2 * MAX_GATHERED + 1], [1, MAX_GATHERED + 1, 2]], ids=["three parts", "two parts among other calls"]
+    "counts", [[2 * MAX_BATCHED + 1], [1, MAX_BATCHED + 1, 2]], ids=["three parts", "two parts among other calls"]
 )
 async def test_the_outcome_of_a_split_call_is_true_whatever_happens_to_three_batches(client, loop, counts, first):
     for later in product(FATES, repeat=2):

@@ -4,9 +4,9 @@ from collections import Counter
 from functools import partial
 
 import pytest
-from gathering_client import GatheringClient, LinearizableCalls, OwnCalls
+from batching_client import BatchingClient, LinearizableCalls, OwnCalls
 from planted import check_caught
-from planted_gathering import FAILOVERS, GATHERING, LATE_READ, PARTLY_REPEATED, failing_over
+from planted_batching import BATCHING, FAILOVERS, LATE_READ, PARTLY_REPEATED, failing_over
 from planting import around, nothing, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import KEYS, StoreWorkload
@@ -29,7 +29,7 @@ class SharedStore(StoreWorkload):
 
 
 @pytest.fixture(autouse=True)
-def gathering_clients(monkeypatch):
+def batching_clients(monkeypatch):
     """Gives each simulated cluster two clients with many callers."""
     loops = []
 
@@ -40,14 +40,14 @@ def gathering_clients(monkeypatch):
     def start(original, world):
         end_loop()
         loops.append(SimulatedLoop(world.timeline))
-        world.clients += [GatheringClient(world, loops[0], world.client_count + number) for number in (1, 2)]
+        world.clients += [BatchingClient(world, loops[0], world.client_count + number) for number in (1, 2)]
         original(world)
 
     around(World, "start", start)(monkeypatch)
     monkeypatch.setattr(applied_commands, "SLICE_BYTES", SLICE_BYTES)
     monkeypatch.setattr(applied_commands, "slices", partial(applied_commands.slices, size=SLICE_BYTES))
     monkeypatch.setattr(operators, "_RAISED_US", SECOND)  # batches need a feature level, and a run is short
-    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", 0)  # or one older node would end the gathering of a run
+    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", 0)  # or one older node would end the gathering of a run
     yield
     end_loop()
 
@@ -101,7 +101,7 @@ def test_every_rule_holds_on_fresh_seeds(search):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("planted", GATHERING, ids=lambda planted: planted.name)
+@pytest.mark.parametrize("planted", BATCHING, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_found_by_its_rule(planted):
     check_caught(planted, SharedStore())
 

@@ -2,10 +2,10 @@
 
 from planting import F, Planted, around, edited, like, several
 
-from matchengine.replication.client.batching import Gathering
+from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.commands.failover import SessionDriver
-from matchengine.replication.client.commands.machine_commands import GatheredCommands
-from matchengine.replication.client.reads.queries import GatheredQueries, _Query
+from matchengine.replication.client.commands.machine_commands import BatchedCommands
+from matchengine.replication.client.reads.queries import BatchedQueries, _Query
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.grouped_commands import GroupLimits
 from matchengine.replication.raft.settings import FAST
@@ -40,12 +40,12 @@ def add_again(driver, numbered):
         driver.add(numbered.command, numbered.ticket)
 
 
-def join_equal_query(original, gathering, caller):
+def join_equal_query(original, batcher, caller):
     """A query takes the answer of an equal one, whose request has already left."""
-    sent = (each for callers in gathering._in_flight.values() for each in callers if isinstance(each, _Query))
+    sent = (each for callers in batcher._in_flight.values() for each in callers if isinstance(each, _Query))
     equal = next((each for each in sent if each.data == caller.data and not each.future.done()), None)
     if equal is None:
-        original(gathering, caller)
+        original(batcher, caller)
     else:
         caller.future = equal.future
 
@@ -57,19 +57,19 @@ def bug(name, caught_by, plant, saying="", seed=0):
 PARTLY_REPEATED = bug("a batch is partly repeated after a failover", "exactly once",
                       around(SessionDriver, "_turn", repeat_second_half))  # fmt: skip
 LATE_READ = bug("a read joins a request that was sent before it began", "linearizable reads",
-                around(Gathering, "add", join_equal_query), "was known")  # fmt: skip
+                around(Batcher, "add", join_equal_query), "was known")  # fmt: skip
 
-GATHERING = (
+BATCHING = (
     PARTLY_REPEATED,
     LATE_READ,
     bug("the newest caller is sent first", "own calls",
-        edited(Gathering.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
+        edited(Batcher.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
     bug("a command that was given up in the queue is sent", "own calls",
-        several(edited(Gathering._next_callers, {"not caller.future.done()": "True"}),
-                edited(GatheredCommands._send, {" if not caller.future.done()": ""})), "not sent", seed=2),
+        several(edited(Batcher._next_callers, {"not caller.future.done()": "True"}),
+                edited(BatchedCommands._send, {" if not caller.future.done()": ""})), "not sent", seed=2),
     bug("answers from two entries share a position", "acknowledged commands kept",
         edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
     bug("the answers to a part of a request go to its last queries", "linearizable reads",
-        edited(GatheredQueries._deliver, {"zip(queries,": "zip(queries[-len(answers) :],"}),
+        edited(BatchedQueries._deliver, {"zip(queries,": "zip(queries[-len(answers) :],"}),
         "rightly|another query"),
 )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The exchange's part in gathering: how many commands fit into a batch, and which reports belong to which caller.
+"""The exchange's part in batching: how many commands fit into a batch, and which reports belong to which caller.
 
 Rules of this file.  The commands of one call stay together, so no others are executed between them.  Reports come in
 the order of commands: the first report of a later caller completes all earlier ones.
@@ -23,7 +23,7 @@ from matchengine.venue.typed_records import ReportRow
 #: conditions.
 _MAX_COMMAND_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "x"))
 #: Commands of one batch, together with one session.
-MAX_GATHERED: Final = MAX_BATCH_BYTES // _MAX_COMMAND_BYTES - 1
+MAX_BATCHED: Final = MAX_BATCH_BYTES // _MAX_COMMAND_BYTES - 1
 
 R = TypeVar("R", pb.Report, ReportRow)
 

@@ -4,16 +4,16 @@ import pickle
 from functools import partial
 from types import SimpleNamespace
 
-from gathered_transports import BAD_QUERY, SimulatedBatchingStream, SimulatedQueries
+from batched_transports import BAD_QUERY, SimulatedBatchingStream, SimulatedQueries
 from planting import nothing
 from store_workload import LinearizableKeys
 
 from matchengine.errors import NoLeaderError, RefusedError, SessionClosedError, SessionExpiredError
 from matchengine.replication.client.client import MachineWire
 from matchengine.replication.client.commands.failover import SessionDriver
-from matchengine.replication.client.commands.machine_commands import GatheredCommands
+from matchengine.replication.client.commands.machine_commands import BatchedCommands
 from matchengine.replication.client.commands.session import TIMEOUT_S, ClientSession
-from matchengine.replication.client.reads.queries import GatheredQueries
+from matchengine.replication.client.reads.queries import BatchedQueries
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
@@ -42,7 +42,7 @@ class OwnCalls(Checker):
         self._last = {}
 
     def issued(self, client, command):
-        if isinstance(client, GatheringClient):
+        if isinstance(client, BatchingClient):
             self._unexecuted[command] = client, client.submitted
 
     def executed(self, _process, entry, _answer):
@@ -86,7 +86,7 @@ class ObservedSession(ClientSession):
         self._client.over(error)
 
 
-class GatheringClient(SimulatedClient):
+class BatchingClient(SimulatedClient):
     """Each call is a task of ``loop``."""
 
     def __init__(self, world, loop, number):
@@ -99,7 +99,7 @@ class GatheringClient(SimulatedClient):
         self._writers = set()
         self._readers = set()
         super().__init__(world, world.checkers, world.network, number)
-        self._queries = GatheredQueries(SimulatedQueries(self))
+        self._queries = BatchedQueries(SimulatedQueries(self))
 
     @property
     def is_resting(self):
@@ -108,7 +108,7 @@ class GatheringClient(SimulatedClient):
     def _new_session(self):
         calls = super()._new_session()
         window = self._chance.choice((2, 5, 64))
-        self._commands = GatheredCommands(ObservedSession(calls, window), window)
+        self._commands = BatchedCommands(ObservedSession(calls, window), window)
         return calls
 
     def submit(self):

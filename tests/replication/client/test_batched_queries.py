@@ -6,7 +6,7 @@ import pytest
 
 from matchengine import NoLeaderError, RefusedError, StoppedError
 from matchengine.replication.client.reads import queries as batched_queries
-from matchengine.replication.client.reads.queries import MAX_GATHERED, MAX_QUERY_BYTES, GatheredQueries
+from matchengine.replication.client.reads.queries import MAX_BATCHED, MAX_QUERY_BYTES, BatchedQueries
 from matchengine.v1.machine_pb2 import QueryResponse
 
 LONG_S = 600
@@ -16,7 +16,7 @@ class Nodes:
     """A transport whose responses the test gives."""
 
     def __init__(self):
-        self.queries = GatheredQueries(self)
+        self.queries = BatchedQueries(self)
         self.requests = asyncio.Queue()
         self.callers = []
 
@@ -100,10 +100,10 @@ async def test_a_refused_request_fails_only_the_query_at_fault(nodes):
 
 async def test_a_query_that_is_large_or_not_bytes_stays_out_of_the_others_request(nodes):
     large = bytes(MAX_QUERY_BYTES + 1)
-    text, *_ = nodes.ask("text", large, *[b"a"] * (2 * MAX_GATHERED))
+    text, *_ = nodes.ask("text", large, *[b"a"] * (2 * MAX_BATCHED))
     await nodes.expect(large)
-    await nodes.expect(*[b"a"] * MAX_GATHERED)
-    await nodes.expect(*[b"a"] * MAX_GATHERED)
+    await nodes.expect(*[b"a"] * MAX_BATCHED)
+    await nodes.expect(*[b"a"] * MAX_BATCHED)
     with pytest.raises(TypeError):
         await text
 
@@ -146,13 +146,13 @@ async def test_a_request_that_a_closed_channel_cancels_ends_its_callers_and_hold
 
 
 async def test_after_an_older_node_queries_go_singly_for_a_while(nodes, monkeypatch):
-    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", LONG_S)
+    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", LONG_S)
     nodes.ask(b"a", b"b")
     (await nodes.expect(b"a", b"b")).set_result(QueryResponse(answer=b"A"))
     await nodes.expect(b"b")
     nodes.ask(b"c", b"d")
     await nodes.expect(b"c")
     await nodes.expect(b"d")
-    monkeypatch.setattr(batched_queries, "_UNGATHERED_S", 0)
+    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", 0)
     nodes.ask(b"e", b"f")
     await nodes.expect(b"e", b"f")
