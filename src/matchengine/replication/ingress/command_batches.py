@@ -1,6 +1,6 @@
-"""A request with several commands of one session, each of which has its own sequence and its own outcome.
+"""A batch: one request with several commands of a session, each with its own sequence and outcome.
 
-The log does not show that they came together, so batches need no feature level of their own.
+The log does not record that the commands arrived together, so batches need no feature level of their own.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.ingress.contracts import PendingOutcome
 
-#: The commands of one request, which the leader checks without a pause.
+#: The maximum number of commands in a batch.  The leader checks them all without yielding to other work.
 MAX_BATCH_COMMANDS: Final = 128
 
 
@@ -24,7 +24,10 @@ class BatchOutcome(Outcome, frozen=True, gc=True):
 
 
 class PendingBatch:
-    """A :class:`PendingOutcome` for several; ``refusal`` is why the command after them was not proposed."""
+    """The :class:`PendingOutcome` of a batch.
+
+    ``pending`` has the commands that were proposed.  If the next command was refused, ``refusal`` is its error.
+    """
 
     def __init__(self, pending: Sequence[PendingOutcome], refusal: MatchEngineError | None = None) -> None:
         self._pending = pending

@@ -18,7 +18,7 @@ class PendingOutcome(Protocol):
         ...
 
     def cancel(self) -> bool:
-        """Say that the outcome will not be awaited."""
+        """Declare that nobody will await the outcome."""
         ...
 
 
@@ -26,28 +26,28 @@ class Signal(Protocol):
     """A flag that one coroutine sets and another waits for; an ``asyncio.Event`` is one."""
 
     def set(self) -> None:
-        """Raise the flag and wake who waits."""
+        """Set the flag and wake its waiters."""
         ...
 
     def clear(self) -> None:
-        """Lower the flag."""
+        """Clear the flag."""
         ...
 
     def wait(self) -> Awaitable[object]:
-        """Return once the flag is up."""
+        """Wait until the flag is set."""
         ...
 
 
 class CallBacklog(Protocol):
-    """The calls that have reached the node, and that its server hands over one at a time."""
+    """The calls that are queued in the node's server, which delivers them one at a time."""
 
     @property
     def arrived(self) -> int:
-        """How many calls have been handed over."""
+        """How many calls the server has delivered so far."""
         ...
 
     def await_next_call(self, done: Callable[[bool], None]) -> None:
-        """Later, call ``done(True)`` when the next call has been handed over, or ``done(False)`` if none waits."""
+        """Call ``done(True)`` when the next call is delivered, or ``done(False)`` if no call is queued."""
         ...
 
 
@@ -82,13 +82,13 @@ class ReadSource(Protocol):
 
     @property
     def applied(self) -> Index:
-        """Index of the newest entry that the state machine has passed."""
+        """The index of the last entry that the state machine has applied."""
         ...
 
     def reach(self, index: Index) -> Awaitable[None]:
         """Wait until ``index`` has been applied here.
 
-        By the time that the caller continues, later entries may have been applied, or begun.
+        By the time the caller resumes, later entries may have been applied, and one may be half executed.
         """
         ...
 
@@ -132,7 +132,7 @@ class TimerNode(IngressNode, Protocol):
 
     @property
     def applied(self) -> Index:
-        """Index of the newest entry that the state machine has passed."""
+        """The index of the last entry that the state machine has applied."""
         ...
 
 
@@ -140,11 +140,11 @@ class TimerNode(IngressNode, Protocol):
 
 
 class Positioned(Protocol):
-    """A request whose answer begins at ``position``."""
+    """A request that wants its answer from ``position`` on."""
 
     @property
     def position(self) -> int:
-        """What the client has already, in the units of the slices."""
+        """How much of the answer the client already has, in the units that slices count."""
         ...
 
 
@@ -160,7 +160,7 @@ class CommandRequest(Sliceable, Protocol):
     """A request with one command; protobuf messages are such requests."""
 
     def ByteSize(self) -> int:  # noqa: N802 - protobuf's name
-        """Length of the serialised request."""
+        """The size of the serialized request."""
         ...
 
 
@@ -178,11 +178,11 @@ class Commands(Protocol[Q_contra, R_co]):
         ...
 
     def slices(self, request: Q_contra, outcome: Outcome) -> AsyncIterator[R_co]:
-        """The responses to ``request``, whose entry was applied; other work gets its turn every millisecond or so."""
+        """The responses to ``request``, whose entry was applied; yields to other work about every millisecond."""
         ...
 
     async def whole(self, request: Q_contra, outcome: Outcome, limit: int) -> R_co:
-        """The one response to ``request``; raises TooLargeError when it would be above ``limit`` bytes."""
+        """The whole answer to ``request`` in one response; raises TooLargeError if it exceeds ``limit`` bytes."""
         ...
 
 
@@ -190,7 +190,7 @@ class StreamTransport(Protocol[R_contra]):
     """The server's end of one bidirectional stream."""
 
     def read(self) -> Awaitable[Any]:
-        """The next request, or the transport's mark for the end."""
+        """The next request, or the transport's end-of-stream marker."""
         ...
 
     def write(self, response: R_contra) -> Awaitable[None]:

@@ -1,10 +1,10 @@
 """Group commit: small commands that arrive while a group is in flight go to the backend together, as the next group.
 
-A round of appends, syncs and answers costs the same for one command as for many.
+A round of replication (append, sync and acknowledge) costs about the same for one command as for many.
 
-Rules of this file.  A command waits only for the end of the event loop's turn, for the group in flight, and for the
-commands of calls that are at the node already.  It waits for the group in flight only until ``MAX_WAIT_S`` after that
-group was sent.  Commands are proposed in the order in which they came.
+Rules of this file.  A command waits for only three things: the end of the event loop's turn, the group in flight, and
+calls that are already queued at the node.  The wait for the group in flight ends at most ``MAX_WAIT_S`` after that
+group was sent.  Commands are proposed in the order in which they arrived.
 """
 
 from __future__ import annotations
@@ -20,32 +20,32 @@ from matchengine.replication.ingress.contracts import CallBacklog
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
 ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 
-#: A command of this many bytes costs more than a round, and waits for no others.
+#: A command of at least this size costs more than a round of replication, so it does not wait for others.
 LARGE_BYTES: Final = 4 * 1024
-#: This many entries fill an append.
+#: This many entries fill an append request, so a larger group would gain nothing.
 _MAX_WAITING: Final = 64
-#: A group of this size waits for no further calls: its round is now a small part of what its calls cost.
+#: A group of this size stops waiting for queued calls, because its round now costs little compared with its calls.
 _ENOUGH_CALLS: Final = 32
 
 
 class GroupCommit:
-    """Calls ``send()`` when a group is due; that has to :meth:`begin` one if commands wait.
+    """Decides when a group is due, and then calls ``send()``, which must call :meth:`begin` if any commands wait.
 
-    With a ``backlog``, a group that has come in several calls waits as long as each further call adds a command.
+    With a ``backlog``, a group whose commands came from several calls keeps waiting while each new call adds a command.
     """
 
     def __init__(self, send: Callable[[], None], scheduler: Scheduler, backlog: CallBacklog | None = None) -> None:
         self._send = send
         self._scheduler = scheduler
         self._backlog = backlog
-        #: Proposals without an outcome.  Those of a full group do not wait for the ones before them.
+        #: The number of proposals without an outcome.  A full group is sent at once, so several may be in flight.
         self.in_flight = 0
-        #: Whether the end of the turn, or the next call, will decide about the group.
+        #: Whether the decision to send is deferred until the end of the turn, or until the next call arrives.
         self._is_deferred = False
         self._waiting = 0
         #: How many commands waited when the group last began to wait for a call.
         self._waiting_before_call = 0
-        #: The backlog's count of calls when the group's first command came.
+        #: The value of ``backlog.arrived`` when the group's first command arrived.
         self._first_call = 0
         self._last_sent_s = 0.0
         #: Ends the wait for the group in flight.
@@ -53,14 +53,15 @@ class GroupCommit:
         self._is_overdue = False
 
     def request(self) -> None:
-        """A command has begun to wait."""
+        """Record that one more command is waiting, and arrange for its group to be sent."""
         if not self._waiting and self._backlog is not None:
             self._first_call = self._backlog.arrived
         self._waiting += 1
         if self.in_flight:
             self._limit_wait()
         elif not self._is_deferred:
-            # Not at once: the first command of a turn would be a group, and all others would wait for it.
+            # If the first command of a turn were sent at once, it would go alone, and all the others would have to wait
+            # for it.
             self._is_deferred = True
             self._scheduler.soon(self._end_turn)
 
@@ -93,12 +94,15 @@ class GroupCommit:
             self._backlog.await_next_call(self._end_wait)
 
     def _is_growing(self, backlog: CallBacklog) -> bool:
-        """Never for a lone caller, nor for commands that come in streams, which gRPC hands over together."""
+        """Whether the group should wait for another call.
+
+        A lone caller never waits.  Neither do commands that arrive in streams, because gRPC delivers those together.
+        """
         has_several_calls = self._waiting > 1 and backlog.arrived != self._first_call
         return has_several_calls and self._waiting_before_call < self._waiting < _ENOUGH_CALLS
 
     def begin(self, proposals: int) -> None:
-        """All commands that wait are sent, due or not, as this many proposals."""
+        """Record that all waiting commands are being sent, as this many ``proposals``, even if they were not due."""
         self.in_flight += proposals
         self._last_sent_s = self._scheduler.now_s()
         if self._timer is not None:
@@ -109,9 +113,9 @@ class GroupCommit:
         self._waiting_before_call = 0
 
     def end(self, done: Done, outcome: Outcome | Failure) -> None:
-        """A proposal has its outcome, which ``done`` gets."""
+        """Pass the outcome of a proposal to ``done``, and send the next group if it is due."""
         self.in_flight -= 1
-        # The answers come first, so that commands which are sent on an answer join the next group.
+        # Respond first, so that any command that is sent in reaction can still join the next group.
         done(outcome)
         self._send_if_due()
 
@@ -136,7 +140,7 @@ class GroupedProposals:
             self.send_waiting()
 
     def send_waiting(self) -> None:
-        """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
+        """Propose the waiting commands now, so that the next entry cannot overtake them."""
         if not self._waiting:
             return
         waiting, self._waiting = self._waiting, []

@@ -1,12 +1,12 @@
-"""Puts the small commands of many sessions into common entries of the log, which cost less than one for each.
+"""Packs the small commands of many sessions into one log entry, which is cheaper than an entry for each.
 
-:mod:`ingress.group_commit` decides when the commands that wait are sent.  They also go when they fill an entry.  A
-large command always goes out at once, in an entry of its own, and compressed.
+:mod:`ingress.group_commit` decides when the waiting commands are sent.  They are also sent as soon as they fill an
+entry.  A large command is always sent at once in an entry of its own, compressed if the feature level allows it.
 
-Rules of this file.  Commands of one session are proposed in the order in which they came.  Commands that wait are
-proposed also when leadership is lost or the node stops: the backend then refuses them.  An error of an entry means for
-each of its commands what it would mean for an entry of its own.  Memory is bounded: at most one entry's worth of
-commands waits, and the backend bounds what is in flight by bytes.
+Rules of this file.  The commands of a session are proposed in the order in which they arrived.  Waiting commands are
+proposed even if leadership is lost or the node stops; the backend then refuses them.  If an entry fails, each of its
+commands fails with that error, just as if it had been sent alone.  Memory is bounded: at most one entry's worth of
+commands waits, and the backend limits the bytes in flight.
 """
 
 from __future__ import annotations
@@ -40,10 +40,11 @@ Propose: TypeAlias = Callable[[bytes, Done], None]
 
 
 class GroupLimits(msgspec.Struct, frozen=True):
-    """When commands share an entry.
+    """The limits for packing commands into one entry.
 
-    A command of ``large_bytes`` is large; an entry of ``entry_bytes`` has room for a smaller one.  At most this many
-    small ``commands`` may be without an outcome; this is the backends' limit for entries.
+    A command of ``large_bytes`` or more gets an entry of its own.  ``entry_bytes`` is the maximum size of a packed
+    entry, and must leave room for any smaller command.  ``commands`` is the maximum number of small commands without an
+    outcome; it equals the backends' limit on entries.
     """
 
     large_bytes: int = LARGE_BYTES
@@ -55,9 +56,9 @@ GROUP_LIMITS: Final = GroupLimits()
 
 
 class GroupedCommands:
-    """All session commands of a node pass through one of these; ``level()`` is the library level in force.
+    """Proposes all session commands of a node; ``level()`` returns the library level in force.
 
-    ``checked`` gives what may enter the log for a command; see :meth:`sessions.SessionMachine.checked`.
+    ``checked(command)`` returns the command to log in its place; see :meth:`sessions.SessionMachine.checked`.
     """
 
     def __init__(
@@ -97,7 +98,8 @@ class GroupedCommands:
         if len(command.payload) >= self._limits.large_bytes or level < GROUPED_COMMANDS:
             if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
-            # Always here, also if the client has sent a block: all versions of LZ4 agree only on well-formed ones.
+            # Compress here even if the client sent a compressed block.  The client's block may be malformed, and
+            # versions of LZ4 agree only on well-formed blocks.
             self._propose(compressed_envelope(command) if level >= COMPRESSED_COMMANDS else command.envelope(), done)
         elif self._unanswered >= self._limits.commands:
             done(Failure(refusal_error(RefusalReason.BUSY)))
@@ -115,7 +117,7 @@ class GroupedCommands:
         self._group_commit.request()
 
     def send_waiting(self) -> None:
-        """Propose the commands that wait, so that an entry that is proposed next does not overtake them."""
+        """Propose the waiting commands now, so that the next entry cannot overtake them."""
         if not self._waiting:
             return
         envelope, sent = commands_envelope(self._waiting), self._callbacks

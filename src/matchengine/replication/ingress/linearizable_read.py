@@ -1,8 +1,9 @@
 """Linearizable reads: get a read index from the leader, wait until it is applied here, and read between commands.
 
-Rules of this file.  The reads of a follower share their requests for a read index.  A read gets the answer to a
-request that was sent after the read had arrived (thesis, section 6.4).  It waits for the answers to earlier requests
-only until ``MAX_WAIT_S`` after the last one was sent.
+Rules of this file.  A follower makes one request for a read index (a "question") on behalf of many reads.  A read may
+only use the answer to a question that was sent after the read arrived (thesis, section 6.4).  While earlier questions
+are in flight, the next one waits for them, but only until ``MAX_WAIT_S`` after the last one was sent, unless
+``MAX_QUESTIONS`` are in flight.
 """
 
 from __future__ import annotations
@@ -17,14 +18,15 @@ from matchengine.replication.contracts.scheduler import MAX_WAIT_S, Scheduler, T
 from matchengine.replication.ingress.contracts import ReadSource
 from matchengine.replication.raft.types import Index
 
-#: Questions in flight to the leader.  One every ``MAX_WAIT_S`` fills 320 ms, and a question takes two round trips.
+#: The maximum number of questions in flight.  At one per ``MAX_WAIT_S`` they cover 320 ms, which has to be enough for
+#: the two round trips that a question takes.
 MAX_QUESTIONS: Final = 64
 
 
 async def read_index(node: ReadSource) -> Index:
     """Wait until the state machine of ``node`` may be read; returns the applied index that the read belongs to.
 
-    The read must follow without an ``await`` between.  Raises NotLeaderError when no leader gives an index.
+    The caller must read before its next ``await``.  Raises NotLeaderError if no leader provides an index.
     """
     if node.is_leader:
         index = await node.confirm_read_index()
@@ -37,27 +39,28 @@ async def read_index(node: ReadSource) -> Index:
 
 async def wait_readable(node: ReadSource, index: Index) -> Index:
     """Wait until ``node`` has applied ``index`` and its state machine may be read; returns the applied index."""
-    # A loop, because a later command may begin, or a snapshot may come, between the event and this coroutine's turn.
+    # Check again after each wait: before this coroutine resumes, another command or a restore may have begun.
     while node.applied < index or not node.machine_is_readable:
         await node.reach(index)
     return node.applied
 
 
 # --- shared reads --------------------------------------------------------------------------
-# With a question for each read, some hundred reads take a busy leader longer than a question may take.  They would all
-# fail, be repeated by their clients, and fail again.
+# If each read asked its own question, a busy leader could not answer a few hundred of them within their timeout.  They
+# would all fail, be retried by their clients, and fail again.
 
 
 class SharedReads:
-    """``ask(leader_address, done)`` asks for one read index, and calls ``done`` once, also after a failure.
+    """Gets read indexes from the leader, with one question for all the reads that are waiting.
 
-    A question leaves at the end of a turn of the event loop, so that the reads of one message ask once.
+    ``ask(leader_address, done)`` requests one read index, and must call ``done`` exactly once, even on failure.  A
+    question is sent at the end of the event loop's turn, so that all reads of one message need only one.
     """
 
     def __init__(self, ask: Callable[[str, Settle[Index]], None], scheduler: Scheduler) -> None:
         self._ask = ask
         self._scheduler = scheduler
-        #: Where the last question went; "" when all questions to that node have ended.
+        #: The address to which the last question was sent; "" once all questions to that node have ended.
         self._asked = ""
         #: The numbers of the questions that are in flight to that node.
         self._in_flight: set[int] = set()
@@ -65,20 +68,20 @@ class SharedReads:
         self._last_sent_s = 0.0
         #: The reads that have arrived since the last question was sent.
         self._waiting: list[Settle[Index]] = []
-        #: Ends their wait for the questions in flight.
+        #: Sends the next question if those in flight take too long.
         self._timer: Timer | None = None
 
     def add(self, leader_address: str, done: Settle[Index]) -> None:
-        """``done`` gets an index from which a read that arrives now is linearizable, or the failure of the question."""
+        """Add a read; ``done`` gets an index at which the read is linearizable, or the failure of its question."""
         self._waiting.append(done)
         if leader_address == self._asked:
             self._limit_wait()
         else:
-            # Also if a former leader has not answered yet: it may never do so.
+            # Do not wait for questions to a former leader, which may never answer.
             self._scheduler.soon(partial(self._send_if_due, leader_address))
 
     def follow(self, leader_address: str) -> None:
-        """This node has learned of a leader, or lost it (``""``).  Reads that wait to ask any other node fail."""
+        """Record the current leader, or ``""`` for none.  Reads that are waiting to ask any other node fail."""
         is_asking_former_leader = self._asked not in ("", leader_address)
         if is_asking_former_leader:
             for done in self._take_waiting():

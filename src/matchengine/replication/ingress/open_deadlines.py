@@ -1,10 +1,11 @@
 """Keeps reads from overtaking a command whose deadline has passed.
 
-A command that was stamped in time is executed when its entry is committed, which a slow disk or a pause can delay for
-long.  Meanwhile, a read would not find it, and a client would take that for final because the deadline has passed.
+A command that was stamped before its deadline is executed whenever its entry commits, and a slow disk or a pause can
+delay that for a long time.  A read in the meantime would not see the command.  Since the deadline has passed, the
+client would wrongly conclude that the command will never be executed.
 
 Rules of this file.  A read that begins after a command's deadline waits for the command's outcome.  Only the leader
-has to do this: a later leader serves no read until it has committed or lost all older entries.
+that proposed the command has to do this: a later leader serves no read until all older entries are committed or lost.
 """
 
 from __future__ import annotations
@@ -22,13 +23,13 @@ class OpenDeadlines:
 
     def __init__(self) -> None:
         self._numbers = count()
-        #: By the numbers of their commands, the oldest first.
+        #: The deadlines by command number, oldest command first.
         self._deadlines_ns: dict[int, int] = {}
-        #: Each read waits for the commands up to a number.
+        #: The waiting reads, each with the number of the last command that it waits for.
         self._reads: deque[tuple[int, Callable[[], None]]] = deque()
 
     def watch(self, deadline_ns: int, done: Done) -> Done:
-        """Note a command that is about to be proposed; returns the callback for its outcome in place of ``done``."""
+        """Record a command that is about to be proposed; returns the callback to use instead of ``done``."""
         number = next(self._numbers)
         self._deadlines_ns[number] = deadline_ns
         return partial(self._settle, number, done)

@@ -1,8 +1,8 @@
 """One connection for binary order entry: bytes in, actions out, and a watchdog that drops it when idle or stuck.
 
-Rules of this file.  Requests are proposed as they arrive and answered strictly in their order, large answers in slices.
-Nothing more is read while too much is unanswered, and nothing more is written while the client does not read.  The
-first failure is answered in its turn and ends the connection; requests behind it are not read.
+Rules of this file.  Requests are proposed as they arrive and answered strictly in order, large answers in slices.
+Reading stops while too many requests are unanswered, and writing stops while the client does not read.  The first
+failure is reported after all earlier answers and ends the connection; later requests are not read.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ from matchengine.replication.sessions import SessionAnswer, SessionStatus, decod
 
 
 class OrderConnectionLimits(NamedTuple):
-    """Requests of one connection that may be ``unanswered``, and their bytes; at either bound nothing more is read.
+    """The limits of one connection.  Reading stops at ``unanswered`` open requests, or at ``unanswered_bytes``.
 
-    No more requests are taken in one turn, because some are answered at once: a flood of them must not keep the node
-    from its heartbeats.  Larger answers come in slices of ``slice_bytes``.
+    ``unanswered`` also limits the requests that are read in one turn of the event loop.  Some requests are answered at
+    once, and a flood of those must not delay the node's heartbeats.  An answer above ``slice_bytes`` is sent in slices.
     """
 
     unanswered: int = 64
@@ -51,7 +51,7 @@ CONNECTION_LIMITS: Final = OrderConnectionLimits()
 
 
 class OrderEntry(Protocol):
-    """What a connection needs from its node.  Callbacks may come before the call returns."""
+    """What a connection needs from its node.  A callback may be called before the method returns."""
 
     def check(self, session_id: int, orders: Orders) -> None:
         """Raise InvalidArgumentError for orders that must not get into the log."""
@@ -66,12 +66,12 @@ class OrderEntry(Protocol):
     ) -> None:
         """Open, resume, keep alive or close a session for ``caller``.
 
-        ``session_id`` is that of the connection, or 0.
+        ``session_id`` is the connection's current session, or 0 if it has none.
         """
         ...
 
     def describe(self, error: Exception) -> ErrorFrame:
-        """What the client receives for ``error``."""
+        """The frame that reports ``error`` to the client."""
         ...
 
 
@@ -79,19 +79,19 @@ class Link(Protocol):
     """The transport of one connection."""
 
     def write(self, data: bytes) -> None:
-        """Send; the owner calls :meth:`OrderConnection.pause_writing` when the client does not keep up."""
+        """Send ``data``; if the client falls behind, the owner calls :meth:`OrderConnection.pause_writing`."""
         ...
 
     def pause_reading(self) -> None:
-        """Deliver nothing more for now."""
+        """Stop delivering the client's bytes."""
         ...
 
     def resume_reading(self) -> None:
-        """Deliver again."""
+        """Resume delivering the client's bytes."""
         ...
 
     def finish(self) -> None:
-        """End the connection when everything is sent; what still arrives is dropped."""
+        """Close the connection once everything is sent, and discard any further input."""
         ...
 
     def soon(self, action: Callable[[], None]) -> None:
@@ -117,7 +117,7 @@ class _Unanswered:
         self.slices: Iterator[ReportsFrame] | None = None
 
     def settle(self, result: Outcome | SessionReply | Failure) -> None:
-        """The node's callback.  It must not raise: a fault at one client would stop the node."""
+        """Take the result from the node.  Never raises, because an error on one connection would stop the node."""
         self.result = result
         try:
             self._connection.settled(self)
@@ -128,8 +128,9 @@ class _Unanswered:
 class OrderConnection:
     """The server's end of one connection.
 
-    ``caller`` is the identity in the client's certificate, ``""`` without one.  ``session_id`` is 0 without an open
-    session.  ``is_over`` after the last frame was written.  ``memory`` holds the requests without an answer.
+    ``caller`` is the identity in the client's certificate, or ``""`` without one.  ``session_id`` is 0 unless a session
+    is open.  ``is_over`` is true once the last frame is written or the transport is lost.  ``memory`` counts the bytes
+    of the unanswered requests.
     """
 
     def __init__(self, node: OrderEntry, link: Link, limits: OrderConnectionLimits = CONNECTION_LIMITS) -> None:
@@ -143,21 +144,21 @@ class OrderConnection:
         self._reader = FrameReader(MAX_REQUEST_LENGTH)
         self._unanswered: deque[_Unanswered] = deque()
         self._unanswered_bytes = 0
-        #: The session is about to change, on which the meaning of the next frames depends.
+        #: A session is being opened, resumed or closed.  Later frames wait, because their meaning depends on it.
         self._is_changing = False
         self._is_paused = False
-        #: The next requests are taken in a later turn.
+        #: This turn's limit on requests is reached, so reading continues in a later turn.
         self._is_resting = False
         self._is_writable = True
-        #: The next slice is written in a later turn.
+        #: The next slice is scheduled for a later turn.
         self._is_due = False
-        #: Nothing more is read: a failure waits for its turn, or the connection is over.
+        #: Reading has stopped for good: a failure is queued behind earlier answers, or the connection is over.
         self._is_closing = False
 
     # --- reading ---------------------------------------------------------------------------
 
     def received(self, data: bytes) -> None:
-        """Take the next bytes of the client."""
+        """Process the next bytes from the client."""
         if self._is_closing:
             return
         self._reader.feed(data)
@@ -165,7 +166,7 @@ class OrderConnection:
             self._read()
 
     def _read(self) -> None:
-        """Take the frames that have arrived, as far as the bounds allow."""
+        """Process the frames that have arrived, as far as the limits allow."""
         was_paused, self._is_paused = self._is_paused, False
         try:
             self._is_resting = self._take_some()
@@ -182,7 +183,7 @@ class OrderConnection:
             self._link.resume_reading()
 
     def _take_some(self) -> bool:
-        """Take the next frames; returns whether only the end of the turn keeps it from taking more."""
+        """Process the next frames; returns True if only the limit for one turn has stopped it."""
         for _ in range(self._limits.unanswered):
             if self._must_wait or self._is_closing or (frame := self._reader.next()) is None:
                 return False
@@ -248,9 +249,9 @@ class OrderConnection:
             self._add(None, 0).settle(Failure(error))
 
     def lost(self) -> None:
-        """The transport has ended.  Orders that were proposed still take effect."""
+        """Clean up after the transport has closed.  Orders that were proposed still take effect."""
         self.is_over = self._is_closing = True
-        self._reader = FrameReader(MAX_REQUEST_LENGTH)  # its bytes must not wait for the garbage collector
+        self._reader = FrameReader(MAX_REQUEST_LENGTH)  # frees the buffer without waiting for the garbage collector
         self._unanswered.clear()
         self._release(self._unanswered_bytes)
 
@@ -266,17 +267,17 @@ class OrderConnection:
     # --- writing ---------------------------------------------------------------------------
 
     def pause_writing(self) -> None:
-        """The client does not keep up: answers wait where they are, in the session table."""
+        """Stop writing because the client has fallen behind.  Answers stay in the session table, and are not copied."""
         self._is_writable = False
 
     def resume_writing(self) -> None:
-        """The client has caught up."""
+        """Resume writing, because the client has caught up."""
         self._is_writable = True
         if not self._is_due:
             self._answer()
 
     def settled(self, request: _Unanswered) -> None:
-        """``request`` has its result."""
+        """Write the answer to ``request``, which has just got its result, unless an earlier request is unanswered."""
         if self._unanswered and self._unanswered[0] is request:
             self._answer()
 
@@ -313,7 +314,7 @@ class OrderConnection:
         part = next(first.slices)
         self._link.write(part.encode())
         if part.more:
-            # One slice a turn: a client that reads fast must not keep the node from its heartbeats.
+            # Only one slice per turn, so that a client that reads fast cannot delay the node's heartbeats.
             self._is_due = True
             self._link.soon(self._go_on)
         return not part.more
@@ -327,7 +328,7 @@ class OrderConnection:
             return
         self._is_changing = False
         if isinstance(request, Close):
-            self.session_id = 0  # any other status than OK says that the session had ended before
+            self.session_id = 0  # a status other than OK means that the session had already ended
         elif reply.status == SessionStatus.OK:
             self.session_id = reply.session_id
 
@@ -338,23 +339,23 @@ class OrderConnection:
 
 
 def _reports(orders: Orders, reply: SessionAnswer, size: int) -> Iterator[ReportsFrame]:
-    """The answer in slices of ``size`` bytes, which are made one by one."""
+    """The answer as frames of at most ``size`` bytes of data, each built only when it is needed."""
     for data, position, more in slices(orders, reply, size=size):
         yield ReportsFrame(orders.sequence, reply.status, reply.value, reply.place, position, more, data)
 
 
 # --- connection watchdog -------------------------------------------------------------------
 
-#: Time without an open session, in seconds.
+#: How long a connection may stay without an open session.
 MAX_IDLE_S: Final = 10.0
-#: Time in which a client that has bytes to read must read some, in seconds.
+#: How long a client may read nothing while bytes are waiting for it.
 MAX_STUCK_S: Final = 10.0
-#: Time in which a client must close a connection that the node has ended, in seconds.
+#: How long a client has to close a connection that the node has ended.
 MAX_FAREWELL_S: Final = 2.0
 
 
 class ConnectionWatchdog:
-    """Checks one connection periodically; it was made at ``now_s``, by a clock that is never set."""
+    """Checks one connection periodically.  ``now_s`` is the time at which it was opened, on a monotonic clock."""
 
     def __init__(self, connection: OrderConnection, now_s: float) -> None:
         self._connection = connection
@@ -364,7 +365,7 @@ class ConnectionWatchdog:
         self._ended_at_s: float | None = None
 
     def check(self, now_s: float, unsent_bytes: int, *, has_open_session: bool) -> str:
-        """Why the connection must be dropped at once, or ``""``; ``unsent_bytes`` wait for the client to read."""
+        """The reason to drop the connection at once, or ``""``.  The client has yet to read ``unsent_bytes``."""
         if not unsent_bytes or unsent_bytes != self._unsent_bytes:
             self._unsent_bytes, self._read_at_s = unsent_bytes, now_s
         if now_s - self._read_at_s >= MAX_STUCK_S:

@@ -1,7 +1,7 @@
 """The frames of binary order entry, which ``docs/specifications/protocol.md`` describes.
 
-``u32 length of what follows | u8 type | fields``, all numbers little-endian.  Clients send types up to 127, nodes the
-others.  The batch of ORDERS and the answer in REPORTS are opaque here.
+A frame is ``u32 length of what follows | u8 type | fields``, with all numbers little-endian.  Clients send the types up
+to 127, and nodes send the higher ones.  This module treats the batch in ORDERS and the answer in REPORTS as opaque.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ _SESSION: Final = Struct("<QB")
 _REPORTS: Final = Struct("<QBQHQB")
 _ERROR: Final = Struct("<BB")
 
-#: The greatest length of a client's frame: ORDERS with the largest command of a session.
+#: The maximum length of a client's frame, which is an ORDERS frame with the largest possible command.
 MAX_REQUEST_LENGTH: Final = 1 + _ORDERS.size + MAX_COMMAND_BYTES
-#: The greatest length of a node's frame, which leaves room beside a slice of an answer.
+#: The maximum length of a node's frame: a slice of an answer, with room to spare.
 MAX_RESPONSE_LENGTH: Final = 1024 * 1024
-#: The fields of ORDERS without the batch.
+#: The size of the fields of ORDERS, excluding the batch.
 ORDERS_FIELD_BYTES: Final = _ORDERS.size
 _MAX_LEADER_BYTES: Final = 255
 
 
 class FrameType(IntEnum):
-    """What a frame is; all other numbers are reserved for later requests and for feeds."""
+    """The type of a frame.  All other numbers are reserved for future requests and for feeds."""
 
     OPEN = 1
     RESUME = 2
@@ -49,13 +49,13 @@ class FrameType(IntEnum):
     ERROR = 255
 
 
-#: The frames of every order.  In Python 3.11 a member of an enum is slower to look up than a global.
+#: Aliases for the hot path: in Python 3.11, an enum member is slower to look up than a global.
 _ORDERS_TYPE: Final = FrameType.ORDERS
 _REPORTS_TYPE: Final = FrameType.REPORTS
 
 
 class ErrorCode(IntEnum):
-    """Why a node ends a connection, as far as it matters for what the client does next."""
+    """Why a node ends a connection, in just enough detail for the client to decide what to do next."""
 
     #: A frame breaks a rule.
     INVALID = 1
@@ -63,9 +63,9 @@ class ErrorCode(IntEnum):
     NOT_LEADER = 2
     #: The node is stopping.
     STOPPED = 3
-    #: The leadership was lost while orders were on their way.
+    #: Leadership was lost while orders were in flight.
     UNKNOWN_OUTCOME = 4
-    #: Too much is waiting, or too many connections are open.
+    #: Too many requests are waiting, or too many connections are open.
     BUSY = 5
     #: The cluster does not execute the request.
     REFUSED = 6
@@ -77,7 +77,7 @@ class ErrorCode(IntEnum):
 
 
 class Open(msgspec.Struct, frozen=True, gc=False):
-    """Open a session under a name for operators."""
+    """Open a session; ``client_name`` identifies it to operators."""
 
     client_name: str
 
@@ -87,7 +87,7 @@ class Open(msgspec.Struct, frozen=True, gc=False):
 
 
 class Resume(msgspec.Struct, frozen=True, gc=False):
-    """Go on with an open session."""
+    """Continue an open session on this connection."""
 
     session_id: int
 
@@ -196,11 +196,11 @@ class FrameReader:
 
     @property
     def size(self) -> int:
-        """The number of bytes that are kept."""
+        """The number of buffered bytes."""
         return len(self._data)
 
     def next(self) -> tuple[int, bytes] | None:
-        """Type and fields of the next frame, or None until it is complete; InvalidArgumentError for its length."""
+        """The type and fields of the next frame, or None if it is incomplete; InvalidArgumentError for a bad length."""
         data, at = self._data, self._at
         if len(data) - at < _LENGTH.size:
             self._forget_taken()
@@ -217,7 +217,7 @@ class FrameReader:
         return data[start - 1], data[start:end]
 
     def _forget_taken(self) -> None:
-        """Keep only the bytes without a whole frame: a connection may be idle for long after a large read."""
+        """Drop the frames already returned, so that a connection that idles after a large read holds no memory."""
         self._data, self._at = self._data[self._at :], 0
 
 
@@ -293,7 +293,7 @@ def _require_size(kind: FrameType, body: bytes, size: int) -> None:
 
 
 def _require_version(kind: FrameType, body: bytes) -> None:
-    """Before all other fields, whose layout may depend on the version."""
+    """Check the version.  Call this first, because the layout of the other fields may depend on it."""
     _require_fields(kind, body, _OPEN.size)
     (version,) = _OPEN.unpack_from(body)
     if version != PROTOCOL_VERSION:

@@ -12,9 +12,9 @@ from typing import Final
 from matchengine.errors import MatchEngineError
 from matchengine.replication.ingress.read_stream import MAX_UNSENT_BYTES
 
-#: After queries have run for this long, the next one waits for heartbeats, commands and other clients' reads.
+#: After running queries for this long, a batch yields to heartbeats, commands and other clients' reads.
 MAX_TURN_S: Final = 0.005
-#: No further query begins after answers of this size.  A response is one message, which the node holds in memory.
+#: A batch stops once its answers reach this size, because the node holds the whole response in memory.
 MAX_BATCH_BYTES: Final = MAX_UNSENT_BYTES
 
 
@@ -24,9 +24,10 @@ async def answer_batch(
     clock: Callable[[], float],
     next_turn: Callable[[], Awaitable[None]],
 ) -> tuple[list[bytes], dict[int, MatchEngineError]]:
-    """The answers to ``queries`` as far as they fit into a response, and the errors by position.
+    """The answers to as many ``queries`` as fit into one response, and the errors by position.
 
-    A query with an error has ``b""``.  The machine must be readable at the call, and whenever ``next_turn()`` returns.
+    The answer to a failed query is ``b""``.  The machine must be readable when this function is called, and whenever
+    ``next_turn()`` returns.
     """
     answers: list[bytes] = []
     errors: dict[int, MatchEngineError] = {}

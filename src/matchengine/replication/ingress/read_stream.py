@@ -1,7 +1,7 @@
-"""A stream of reads: each is served by itself, and the results that are ready together share a message.
+"""A stream of reads.  Each is served independently, and results that are ready together are sent in one message.
 
-Rules of this file.  Every read that has begun gets one result, and no result waits for that of another read.  A stream
-holds a bounded number of reads and of bytes, also if its client reads nothing.
+Rules of this file.  Every read that has begun gets exactly one result, which never waits for another read.  A stream
+holds a bounded number of reads and bytes, even if its client never reads the results.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from matchengine.replication.ingress.contracts import Signal
 Q = TypeVar("Q")
 R = TypeVar("R")
 
-#: With this many reads whose results are not on their way, a stream takes no further message.
+#: A stream stops reading messages while this many reads have no result written yet.
 MAX_OPEN_READS: Final = 1024
-#: While results of this size wait for the transport, further reads are refused.
+#: While this many bytes of results are waiting to be written, further reads fail with BusyError.
 MAX_UNSENT_BYTES: Final = 4 * 2**20
 
 
@@ -26,7 +26,7 @@ class ReadTransport(Protocol[Q, R]):
     """The node's end of one stream, and the methods that serve its reads."""
 
     def read(self) -> Awaitable[Sequence[Q]]:
-        """The reads of the next message; none at the end.  Raises MatchEngineError for a message that is refused."""
+        """The reads in the next message, or none at the end; raises MatchEngineError if the message is refused."""
         ...
 
     def write(self, results: Sequence[R]) -> Awaitable[None]:
@@ -34,7 +34,7 @@ class ReadTransport(Protocol[Q, R]):
         ...
 
     def serve(self, read: Q, done: Callable[[R, int], None]) -> None:
-        """Begin a read; ``done`` gets its result, which may be a failure, and the size of that in bytes."""
+        """Begin a read; ``done`` gets the result, which may be a failure, and its size in bytes."""
         ...
 
     def refusal(self, read: Q, error: MatchEngineError) -> R:
@@ -43,7 +43,7 @@ class ReadTransport(Protocol[Q, R]):
 
 
 class ReadStream(Generic[Q, R]):
-    """One stream.  Its owner runs :meth:`read` and :meth:`write` side by side, until the latter ends."""
+    """One stream of reads.  Its owner runs :meth:`read` and :meth:`write` concurrently, until :meth:`write` ends."""
 
     def __init__(self, transport: ReadTransport[Q, R], new_signal: Callable[[], Signal]) -> None:
         self._transport = transport
@@ -55,7 +55,7 @@ class ReadStream(Generic[Q, R]):
         self._has_room, self._has_work = new_signal(), new_signal()
 
     async def read(self) -> None:
-        """Begin the reads of each message, all in one turn, so that they share a confirmation by the leader."""
+        """Begin all reads of each message in the same turn, so that the leader confirms them together."""
         try:
             while reads := await self._transport.read():
                 self._open += len(reads)
@@ -70,7 +70,7 @@ class ReadStream(Generic[Q, R]):
             self.end()
 
     def end(self, failure: MatchEngineError | None = None) -> None:
-        """Have :meth:`write` end as soon as no read is open."""
+        """Make :meth:`write` end once all open reads are answered."""
         self._has_ended = True
         self._failure = self._failure or failure
         self._has_work.set()
@@ -84,7 +84,7 @@ class ReadStream(Generic[Q, R]):
         self._has_work.set()
 
     async def write(self) -> None:
-        """Send results until the stream has ended and all are sent; then raises the failure that ended it, if any."""
+        """Send results until the stream has ended and all are sent, then raise the failure that ended it, if any."""
         while self._open or not self._has_ended:
             if not self._unsent:
                 self._has_work.clear()

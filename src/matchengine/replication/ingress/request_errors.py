@@ -1,4 +1,4 @@
-"""Why a request is refused, beyond what the backend refuses."""
+"""The errors with which a node refuses a request, in addition to the backend's errors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class UnsupportedError(MatchEngineError):
 
 
 class TooLargeError(MatchEngineError):
-    """The command took effect, but its answer does not fit the one response that the request allows."""
+    """The command took effect, but its answer is too large for the single response that the request allows."""
 
 
 class IdleConnectionError(MatchEngineError):

@@ -1,8 +1,9 @@
-"""The rules that request ids have everywhere: in a user's service, and in the client of the exchange.
+"""The rules for request ids, which are the same in a user's service and in the exchange's client.
 
-Rules of this file.  Whoever knows a key can read its response or use it up, and an id may be easy to guess.  So the key
-of an id can be marked as private to an identity.  If anybody else sends such a key, the leader takes it for another
-one.  It does not refuse the key, because a random key may look marked.
+Rules of this file.  Anyone who knows an idempotency key can read its response or use the key up, and an id may be easy
+to guess.  So the key of an id can be marked as private to one identity.  If another caller sends such a key, the leader
+removes the mark, which makes it a different key.  It cannot refuse the key instead, because a random key may happen to
+look marked.
 """
 
 from __future__ import annotations
@@ -14,16 +15,17 @@ from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
 from matchengine.replication.sessions.request_table import KEY_BYTES
 
-#: Keys are kept half as long again, unless memory runs out, which leaves room for the clocks of different leaders.
+#: How long an id is remembered.  Keys are really kept 50 % longer unless memory runs out, to allow for differences
+#: between the clocks of leaders.
 REMEMBERED_S: Final = 60
 _SHOWN: Final = 80
-#: A private key begins with these bytes, which a short hash of its identity follows.
+#: A private key begins with these bytes, followed by a short hash of its identity.
 _PRIVATE: Final = b"\xffown"
 _IDENTITY_BYTES: Final = 3
 
 
 def check_request_id(request_id: object) -> None:
-    """Raise TypeError or InvalidArgumentError for what cannot be an id."""
+    """Raise TypeError or InvalidArgumentError unless ``request_id`` is a valid id."""
     if not isinstance(request_id, str):
         raise TypeError(f"request_id: {type(request_id).__name__} is not str")
     if not request_id:
@@ -33,25 +35,25 @@ def check_request_id(request_id: object) -> None:
 def key_name(owner: str, request_id: object) -> bytes:
     """The name of the idempotency key for an id of this owner; raises TypeError or InvalidArgumentError."""
     check_request_id(request_id)
-    # No owner contains a line break.
+    # The separator is unambiguous, because no owner contains a line break.
     return blake2b(f"{owner}\n{request_id}".encode(), digest_size=KEY_BYTES).digest()
 
 
 def private_name(identity: str, name: bytes) -> bytes:
-    """A name that only callers with this identity can use."""
+    """``name``, marked so that only callers with this identity can use it."""
     return (_mark_of(identity) + name)[:KEY_BYTES]
 
 
 def names_for(identity: str, names: list[bytes]) -> list[bytes]:
-    """The names that the leader logs for a caller: the private names of others lose their mark."""
-    if _PRIVATE not in b"".join(names):  # spares a gateway's batch a step of Python for each key
+    """The key names to log for the caller ``identity``.  Names that are private to others lose their mark."""
+    if _PRIVATE not in b"".join(names):  # fast path: no Python loop over the keys of a gateway's batch
         return names
     mark = _mark_of(identity)
     return [b"\0" + name[1:] if name.startswith(_PRIVATE) and not name.startswith(mark) else name for name in names]
 
 
 def has_request_ids(identity: str, names: list[bytes]) -> bool:
-    """Whether a caller's batch with these keys has request ids.  The keys of a gateway's requests are not private."""
+    """Whether a batch with these keys has request ids.  Their keys are private, unlike those of a gateway."""
     return _mark_of(identity) in b"".join(names)
 
 
@@ -62,7 +64,8 @@ def _mark_of(identity: str) -> bytes:
 def used_for_another(request_id: str) -> InvalidArgumentError:
     """The error for a command that differs from the first one with its id.
 
-    A new release of a program may make another command of the same request, so the text must not deny its execution.
+    The text must not say that the request was not executed: this may be a retry from a new version of the program,
+    which builds a different command for the same request.
     """
     return InvalidArgumentError(
         f"request_id: {request_id[:_SHOWN]!r} was used for another command, which was executed; this call has "
@@ -71,7 +74,7 @@ def used_for_another(request_id: str) -> InvalidArgumentError:
 
 
 def above_share(told: str = "") -> BusyError:
-    """The error for a new id that the exchange has refused, with the leader's text if it has ``told`` one."""
+    """The error for a new id that exceeds the caller's share of memory; ``told`` is the leader's text, if any."""
     return BusyError(
         told
         or f"request_id: this caller's ids and results of the last {REMEMBERED_S} s take its whole share of the "
@@ -80,7 +83,7 @@ def above_share(told: str = "") -> BusyError:
 
 
 def result_not_kept(request_id: str) -> TooLargeError:
-    """The error for the repetition of a command with a very large result."""
+    """The error for a retry of a command whose result was too large to keep."""
     return TooLargeError(
         f"request_id: the command of {request_id[:_SHOWN]!r} was executed, but its result was too large to keep"
     )

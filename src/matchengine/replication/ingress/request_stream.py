@@ -1,9 +1,9 @@
 """Requests that become log entries: one by one, or in a stream that keeps many in flight.
 
-A stream proposes each request as soon as it has been read and answers strictly in the order of the requests, large
-answers in slices.  The first failure ends the stream, after all earlier answers were written, with that failure's
-status.  Later requests of the stream may have been proposed already.  Their sequences leave a gap after the failed
-one, so the session table refuses them, and a client that retries in order loses nothing.
+A stream proposes each request as soon as it has been read, and answers strictly in order, large answers in slices.  The
+first failure ends the stream with its status, after all earlier answers are written.  Later requests may already have
+been proposed.  But the failed request leaves a gap before their sequences, so the session table refuses them, and a
+client that retries in order loses nothing.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from matchengine.replication.ingress.contracts import CommandRequest, Commands, 
 from matchengine.replication.ingress.slices import MAX_UNARY_BYTES, MAX_WHOLE_BYTES
 from matchengine.util.answers import size_of
 
-#: Requests of one stream that may be unanswered; beyond either bound nothing more is read.
+#: The limits on a stream's unanswered requests, by number and by size.  At either limit, the stream stops reading.
 MAX_OUTSTANDING: Final = 64
 MAX_OUTSTANDING_BYTES: Final = 16 * 1024 * 1024
 
@@ -29,7 +29,7 @@ R = TypeVar("R")
 
 
 async def answer(commands: Commands[Q, R], request: Q) -> R:
-    """The one response to a single request."""
+    """Propose a unary request, and return its whole answer."""
     return await commands.whole(request, await (await commands.propose(request)), MAX_UNARY_BYTES)
 
 
@@ -47,11 +47,12 @@ class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
 
 
 class RequestStream(Generic[Q, R]):
-    """One stream.  :meth:`read` and :meth:`write` run side by side; when :meth:`write` ends, the stream has ended.
+    """One stream of requests.  :meth:`read` and :meth:`write` run concurrently, until :meth:`write` ends.
 
-    ``end`` is what ``transport`` gives after the last request.  ``memory`` is shared by all calls of the client,
-    and ``memory_for`` says how many of its bytes a request takes.  ``commands_in`` says how many commands it has,
-    and ``window_of`` how many may be unanswered with it, or 0 for any number.
+    ``end`` is what ``transport`` returns after the last request.  ``memory`` is shared by all calls of the client, and
+    ``memory_for(request)`` is how many bytes a request takes in it.  ``commands_in(request)`` is the number of commands
+    in a request.  ``window_of(request)`` is the maximum number of unanswered commands, including its own, or 0 for no
+    limit.
     """
 
     def __init__(
@@ -78,13 +79,13 @@ class RequestStream(Generic[Q, R]):
         self._unanswered_commands = 0
         self._has_ended = False
         self._failure: Exception | None = None
-        #: For the writer: there is something to answer or room for it, or nothing more will come.
+        #: Wakes the writer: there is a request to answer, there is room for a large answer, or the input has ended.
         self._arrived = new_signal()
-        #: For the reader: a request has been answered, perhaps in another call of the client.
+        #: Wakes the reader: a request has been answered, possibly in another call of the same client.
         self._freed = new_signal()
 
     async def read(self) -> None:
-        """Propose the requests in the order in which they come, until the client ends or one of them is refused."""
+        """Propose the requests as they arrive, until the client ends the stream or a request is refused."""
         try:
             while (request := await self._transport.read()) is not self._end:
                 await self._propose(request)
@@ -116,7 +117,7 @@ class RequestStream(Generic[Q, R]):
         self._arrived.set()
 
     def _has_room(self, request: Q, size: int) -> bool:
-        """Whether a request of ``size`` bytes may be proposed; one that is larger than the bound goes alone."""
+        """Whether a request of ``size`` bytes may be proposed now.  One that exceeds a limit by itself goes alone."""
         if not self._memory.has_room(size):
             return False
         if not self._unanswered:
@@ -127,7 +128,7 @@ class RequestStream(Generic[Q, R]):
         return len(self._unanswered) < MAX_OUTSTANDING and self._unanswered_bytes + size <= MAX_OUTSTANDING_BYTES
 
     async def write(self) -> None:
-        """Answer the requests in their order; raises the first failure when its turn has come."""
+        """Answer the requests in order; raises the first failure after all earlier answers are written."""
         while self._unanswered or not self._has_ended:
             if not self._unanswered:
                 self._arrived.clear()
@@ -150,7 +151,8 @@ class RequestStream(Generic[Q, R]):
         elif size_of(outcome.result) <= MAX_UNARY_BYTES:
             await self._write_whole(request, outcome)
         else:
-            # A small request for an earlier answer would otherwise make a copy of it in each of many streams.
+            # Build only one large response per client at a time.  Otherwise, small requests for a stored answer could
+            # make the node copy it once for each of many streams.
             while not self._memory.begin_large_answer():
                 self._arrived.clear()
                 self._memory.on_room(self._arrived.set)
@@ -164,7 +166,7 @@ class RequestStream(Generic[Q, R]):
         await self._transport.write(await self._commands.whole(request, outcome, MAX_WHOLE_BYTES))
 
     def abandon(self) -> None:
-        """The stream is over: the outcomes that are still to come will not be awaited."""
+        """Clean up after the stream has ended: cancel the pending outcomes, and release their memory."""
         for proposed in self._unanswered:
             proposed.outcome.cancel()
         self._memory.finish_and_release(self._unanswered_bytes)

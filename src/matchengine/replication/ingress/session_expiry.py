@@ -1,7 +1,7 @@
-"""Which sessions are idle, which entry ends them, and which have ended since the last poll.
+"""Finds idle sessions, builds the entry that ends them, and reports the sessions that have ended.
 
-The leader finds idle sessions by its own clock.  Its entry names them with their last entries, so that a session that
-was used meanwhile stays open.
+The leader finds idle sessions by its own clock.  Its entry lists each of them with the session's last entry, so that a
+session that has been used in the meantime stays open.
 """
 
 from __future__ import annotations
@@ -19,26 +19,26 @@ from matchengine.replication.sessions import (
     expire_sessions_envelope,
 )
 
-#: The most sessions that one entry lets expire; the others wait for the next one.
+#: The maximum number of sessions that one entry expires; the rest wait for the next entry.
 MAX_EXPIRED_AT_ONCE: Final = 1024
 
 
 class IdleTracker:
-    """When one leader first saw the last entry of each session; the unit of time is the caller's.
+    """Records when this leader first saw the last entry of each session, in the caller's unit of time.
 
-    A session counts as idle since then.  A new leader begins to count anew: while there was no leader, clients could
-    not reach the cluster.  It counts by its own clock, because the stamps of entries may come from other clocks.
+    A session counts as idle from that moment.  A new leader starts counting from zero, because clients could not reach
+    the cluster while it had no leader.  It uses its own clock, because entries may have been stamped by other clocks.
     """
 
     def __init__(self) -> None:
         self._seen: dict[int, tuple[int, float]] = {}
 
     def forget(self) -> None:
-        """Begin to count anew, as a new leader must."""
+        """Start counting from zero, as a new leader must."""
         self._seen.clear()
 
     def observe(self, entries: Iterable[LastEntry], now: float) -> None:
-        """Note the last entries as they are ``now``."""
+        """Record each session's last entry as of ``now``."""
         before = self._seen
         self._seen = {}
         for each in entries:
@@ -55,17 +55,17 @@ class IdleTracker:
         return found[:MAX_EXPIRED_AT_ONCE]
 
 
-#: Polls in the time after which a session is idle, and the longest time between two polls.
+#: The number of polls per idle timeout, and the maximum time between two polls.
 _POLLS: Final = 10
 _MAX_INTERVAL_NS: Final = 5_000_000_000
-#: Polls that are further apart than this many intervals were kept apart by a pause of the process.
+#: A gap of more than this many intervals between two polls means that the process was suspended.
 _MAX_GAP: Final = 2
 
 
 class SessionExpiry:
     """Watches the sessions of ``machine`` for one node; a session is idle after ``idle_ns`` without an entry.
 
-    ``now_ns`` is a clock that is never set; it may begin anywhere.
+    The methods take ``now_ns`` from a monotonic clock, whose origin does not matter.
     """
 
     def __init__(self, machine: SessionMachine, idle_ns: int) -> None:
@@ -77,17 +77,17 @@ class SessionExpiry:
         self.interval_ns = min(idle_ns // _POLLS, _MAX_INTERVAL_NS)
         self._polled_ns = 0
         self._awake_ns = 0
-        #: How many sessions :meth:`new_endings` has returned, by the reason.
+        #: How many sessions :meth:`new_endings` has returned, for each reason.
         self.ended = dict.fromkeys(EndReason, 0)
 
     def leadership_changed(self) -> None:
-        """Give every session its whole time again: while there was no leader, clients could not be heard."""
+        """Restart every session's idle timeout, because clients could not reach the cluster without a leader."""
         self._tracker.forget()
 
     def expire(self, now_ns: int, wall_ns: int) -> bytes | None:
         """Leader only: the entry that ends the idle sessions, or None if there are none.
 
-        ``wall_ns`` is the wall clock, by which entries are stamped.  It counts below library level 1 only.
+        ``wall_ns`` is the wall clock, which stamps entries.  It is used only below library level 1.
         """
         machine = self._machine
         if not machine.has_session_rules:
@@ -98,26 +98,27 @@ class SessionExpiry:
         return expire_sessions_envelope(idle) if idle else None
 
     def idle_times_ns(self, now_ns: int) -> dict[int, float]:
-        """Leader only: for how long each session has been idle, by its id, since this node leads."""
+        """Leader only: how long each session has been idle under this leader, by session id."""
         awake_ns = self._awake(now_ns)
         self._tracker.observe(self._machine.last_entries(), awake_ns)
         return self._tracker.idle_times(awake_ns)
 
     def _awake(self, now_ns: int) -> int:
-        """The time at ``now_ns`` by a clock that stands still while this process does.
+        """Convert ``now_ns`` to a clock that stops while this process is suspended.
 
-        After a pause of a whole cluster, its leader goes on, and looks for idle sessions before any client is heard.
+        When a whole cluster resumes, its leader stays in office and polls before any client has been heard.  Counting
+        the suspended time would make every session look idle.
         """
         self._awake_ns += min(now_ns - self._polled_ns, _MAX_GAP * self.interval_ns)
         self._polled_ns = now_ns
         return self._awake_ns
 
     def begin_reports_after(self, index: Index) -> None:
-        """Leave out what ended up to ``index``: a node that starts again has logged it in its earlier life."""
+        """Skip the sessions that ended up to ``index``, which a restarted node has logged in its previous run."""
         self._reported = max(self._reported, index)
 
     def new_endings(self) -> list[Ending]:
-        """The sessions that have ended since the last call, with the reasons; any node may ask."""
+        """The sessions that have ended since the last call, with the reasons.  Works on followers too."""
         endings = self._machine.endings(self._reported)
         for ending in endings:
             self._reported = ending.index

@@ -1,12 +1,12 @@
 """What clients do with sessions: open them, send commands in them, keep them alive, close them.
 
-Most requests become a log entry.  A request is refused without one only for reasons that no entry on its way to this
-node can change, because the applied table may be behind the log and this node may have been deposed without knowing
-it.  That a session has ended stays true for ever.  That a session is full stays true until its client acknowledges
-more than the request does.  That a session was never opened, or that there is no room for another, is confirmed by a
-linearizable read.
+Most requests become a log entry.  Refusing one without an entry needs care: the applied session table may lag behind
+the log, and this node may have been deposed without knowing it.  So the reason must be one that no pending entry can
+change.  A session that has ended stays ended.  A full session stays full until its client acknowledges more than this
+request does.  If a session is unknown, or there is no room for a new one, a linearizable read confirms that first.
 
-With certificates, a session belongs to the identity that opened it, with which its name begins.  Others do not see it.
+With certificates, a session belongs to the identity that opened it, and its name begins with that identity.  To other
+callers, the session does not exist.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from matchengine.replication.sessions.deadlines import with_deadline
 from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
 from matchengine.replication.sessions.request_table import RequestTable, with_table
 
-#: Random ids that are tried for one session.  A second one is needed less than once in the life of a cluster.
+#: How many random ids to try for a new session.  Even one collision is unlikely in the life of a cluster.
 _MAX_DRAWS: Final = 4
 
 
@@ -67,10 +67,10 @@ class SessionRequests:
         *,
         table: RequestTable | None = None,
     ) -> PendingOutcome:
-        """Propose one command of a session; the outcome may be a refusal for which there is no entry.
+        """Propose one command of a session; the outcome may be a refusal that never reached the log.
 
-        A ``key`` and a deadline have no effect below their feature levels.  A new leader must have applied its log to
-        know those.  A ``table`` takes the place of both, and the caller has checked its level.
+        ``key`` and ``deadline_ns`` are ignored below their feature levels, and a new leader knows the levels only once
+        it has applied its log.  A ``table`` replaces both; the caller must have checked its feature level.
         """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
@@ -93,7 +93,7 @@ class SessionRequests:
         return self._node.propose_command(numbered)
 
     async def propose_batch(self, request: NumberedRequest, commands: Sequence[bytes]) -> list[PendingOutcome]:
-        """Propose commands with consecutive sequences.  A refusal of the first without an entry holds for all."""
+        """Propose commands with consecutive sequences.  If the first is refused without an entry, so are all."""
         first = await self.propose(request, commands[0])
         if isinstance(first, _Refused):
             return [first] * len(commands)
@@ -117,7 +117,7 @@ class SessionRequests:
         return opened
 
     async def resume(self, session_id: int) -> SessionStatus:
-        """OK for a client that returns to its session, or how the session has ended."""
+        """OK if the caller may continue this session; otherwise the status that says why not."""
         status = await self._ownership(session_id)
         return await self._standing(session_id) if status is SessionStatus.OK else status
 
@@ -130,7 +130,7 @@ class SessionRequests:
         return await self._ask_open(session_id, close_envelope(session_id))
 
     async def ask(self, envelope: bytes) -> SessionAnswer:
-        """The session table's answer to one entry."""
+        """Propose ``envelope`` and return the session table's answer."""
         return decode_answer((await self._node.propose_envelope(envelope)).result)
 
     async def _ask_open(self, session_id: int, envelope: bytes) -> SessionStatus:
@@ -140,7 +140,7 @@ class SessionRequests:
         return (await self.ask(envelope)).status if status is SessionStatus.OK else status
 
     async def _ownership(self, session_id: int) -> SessionStatus:
-        """OK for a session of the caller; for any other the status with which it is refused."""
+        """OK if the session belongs to the caller; otherwise the status with which to refuse the request."""
         caller = CALLER.get()
         if not caller or owner_of(self._machine.client_of(session_id) or "") == caller:
             return SESSION_OK
@@ -151,7 +151,7 @@ class SessionRequests:
         return SessionStatus.OK if owner_of(name) == caller else SessionStatus.UNKNOWN_SESSION
 
     async def _standing(self, session_id: int) -> SessionStatus:
-        """OK unless it is certain that the session is not open, else what is known of its end."""
+        """OK unless the session is certainly not open; otherwise what is known about how it ended."""
         status = self._machine.standing(session_id)
         if status is SessionStatus.UNKNOWN_SESSION:
             await self._node.read_index()
@@ -159,7 +159,7 @@ class SessionRequests:
         return status
 
     async def _room(self, name: str) -> SessionStatus:
-        """OK unless it is certain that no session of this name can be opened now, else why."""
+        """OK unless a session with this name certainly cannot be opened now; otherwise the reason."""
         if not self._may_refuse():
             return SessionStatus.OK
         status = self._machine.room(name)
@@ -169,7 +169,7 @@ class SessionRequests:
         return status
 
     def _may_refuse(self) -> bool:
-        """Whether this node can judge by its own state; if not, the attempt to propose tells the client why."""
+        """Whether this node may refuse a request based on its own state.  If not, the request is simply proposed."""
         return self._node.is_leader and self._node.machine_is_readable
 
 
@@ -191,7 +191,7 @@ class _Refused:
 
 
 # --- session commands ----------------------------------------------------------------------
-# One command of a session, proposed with a callback: for connections that spend no task and no future on an order.
+# Proposes with a callback, for connections that avoid the cost of a task and a future for each order.
 
 
 class CommandNode(Protocol):
@@ -214,10 +214,10 @@ class CommandNode(Protocol):
 
 
 def propose_checked(node: CommandNode, machine: SessionMachine, command: SessionCommand, done: Done) -> None:
-    """Propose one command of a session that ``machine`` has held; ``done`` gets the session's answer or a failure.
+    """Propose a command of a session that was once open in ``machine``; ``done`` gets the answer or a failure.
 
-    It is refused without an entry as in :mod:`ingress.session_requests`.  No read has to confirm that the
-    session is unknown: this node has held it, ids are not used again, so it has ended.
+    The command may be refused without an entry, by the rules at the top of this file.  An unknown session needs no
+    confirming read here: this node has seen it open and ids are never reused, so it must have ended.
     """
     status = machine.refusal(command.session_id, command.sequence, command.acknowledged)
     if status is not SESSION_OK and node.is_leader and node.machine_is_readable:

@@ -1,7 +1,7 @@
-"""How an answer becomes responses of bounded size, or the one response that a request without slices allows.
+"""Splits an answer into slices of bounded size, and checks the size of an answer that must be sent whole.
 
-A slice costs its own size, not the answer's, so a node can do other work between two of them.  The chunks of an
-answer are joined only where one response has to hold all of it.
+The work for a slice depends on its own size and not on the answer's, so a node can do other work between slices.  The
+chunks of an answer are joined only when one response has to hold all of it.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer
 from matchengine.util.answers import MAX_MESSAGE_BYTES, pieces, size_of
 
-#: A slice of bytes.
+#: The default size of a slice.
 SLICE_BYTES: Final = 256 * 1024
 #: The largest message that gRPC clients accept by default.
 MAX_UNARY_BYTES: Final = 4 * 1024 * 1024
 #: The largest message that nodes send.
 MAX_WHOLE_BYTES: Final = MAX_MESSAGE_BYTES
 
-#: Data, the position at which it starts, and whether more slices follow.  Positions count units of the same size.
+#: The data, its start position, and whether more slices follow.  Positions count units; see :func:`slices`.
 Slice: TypeAlias = tuple[bytes, int, bool]
 
 
@@ -34,7 +34,7 @@ def slices(
     Raises InvalidArgumentError for a position after the end.
     """
     if answer.status is not SESSION_OK:
-        # The session may have ended since the client got the slices before: it has to learn that, not the position.
+        # The session may have ended since the client got the earlier slices.  Report that, and not a bad position.
         return ((b"", 0, False),)
     payload = answer.payload
     position, end = request.position, (size_of(payload) - header) // unit
@@ -56,7 +56,7 @@ def _numbered(parts: Iterable[bytes], unit: int, position: int, end: int) -> Ite
 
 
 def require_fits(sequence: int, size: int, limit: int) -> None:
-    """Raise TooLargeError for an answer of ``size`` bytes that one response of ``limit`` bytes has to hold."""
+    """Raise TooLargeError if an answer of ``size`` bytes does not fit into one response of ``limit`` bytes."""
     if size > limit:
         raise TooLargeError(
             f"sequence: {sequence} took effect, but its answer of {size} bytes is above {limit}, the limit of one "

@@ -20,7 +20,7 @@ from matchengine.replication.sessions import SESSION_OK, SessionCommand, Session
 CLIENT_NAME: Final = "timers"
 #: How often to call :meth:`Timers.poll`.
 INTERVAL_S: Final = 0.02
-#: An alarm that stays the same after its command is repeated after this time.
+#: If a timer still returns the same alarm after its command was applied, the command is repeated after this time.
 REPEAT_NS: Final = 1_000_000_000
 
 
@@ -48,18 +48,18 @@ class Timers:
         self._draw_id = draw_id
         self._on_fault = on_fault
         self._failing = set[str]()
-        #: When each alarm is due next, and the applied index at which the timers have named them.
+        #: When each alarm is next due, and the applied index at which the timers were last asked for their alarms.
         self._due_ns: dict[Alarm, int] = {}
         self._applied = -1
 
     async def poll(self) -> None:
         """On the leader, apply the commands that are due.  After a MatchEngineError, a later poll tries again.
 
-        SessionRefusedError if the cluster has no room for a session.
+        Raises SessionRefusedError if the cluster has no room for a session.
         """
         if self._next_due() is None:
             return
-        # A session only while commands are due: one that is kept would expire, or outlive this leadership.
+        # Open a session only while commands are due.  A long-lived one would expire, or outlive this leadership.
         opened = await self._requests.open(CLIENT_NAME, self._draw_id)
         if opened.status is not SESSION_OK:
             raise SessionRefusedError("too many sessions are open (`matchengine session list`)")

@@ -1,8 +1,8 @@
 """Watches: the result of a query now, and again whenever it changes.
 
 Rules of this file.  A watch begins with a linearizable read, so its results are never older than those that its client
-has had from another node.  Later results come from this node's replica, which may lag or be cut off, so the leader
-regularly confirms that it is current.  Nothing is queued: a watcher that is slow gets the newest result only.
+got from another node.  Later results come from this node's replica, which may lag or be cut off, so the node regularly
+confirms with the leader that it is up to date.  Nothing is queued: a slow watcher gets only the newest result.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from matchengine.replication.ingress.contracts import Signal, WatchSource
 from matchengine.replication.ingress.linearizable_read import read_index, wait_readable
 from matchengine.replication.raft.types import Index
 
-#: The minimum time between two evaluations of the watched queries, in which the node serves commands.
+#: The minimum time between two evaluations of the watched queries, which leaves the node time for commands.
 PAUSE_S: Final = 0.01
-#: The time between two confirmations.  All watches of a node share them.
+#: The time between two confirmations.  One confirmation serves all watches of a node.
 CONFIRM_S: Final = 1.0
 
 
@@ -36,7 +36,7 @@ class _Watched:
         self.result: bytes | MatchEngineError = b""
         self.version: object = None
         self.applied: Index = -1
-        #: A set whose order is the same in each run of the simulator.
+        #: Used as an ordered set, so that runs of the simulator are reproducible.
         self.signals: dict[Signal, None] = {}
 
     def wake(self) -> None:
@@ -47,8 +47,8 @@ class _Watched:
 class Watches:
     """The watches of one node.  :meth:`publish` and :meth:`confirm` have to run while it serves.
 
-    ``query(request)`` answers from the machine's present state, or raises MatchEngineError.  So does
-    ``version(request)``, with a value that stays equal only while the answer does, or None if it has no such value.
+    ``query(request)`` answers from the machine's current state.  ``version(request)`` returns a value that changes
+    whenever the answer changes, or None if there is no such value.  Both may raise MatchEngineError.
     """
 
     def __init__(
