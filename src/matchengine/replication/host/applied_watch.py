@@ -1,10 +1,11 @@
-"""Keeps a node from giving up what it has applied, also after a restart.
+"""Keeps a node from discarding entries that it has applied, even across restarts.
 
-Raft promises that every leader has all committed entries.  That promise fails when a node starts from an old copy of
-its directory, which no rule can prevent.  The node that still has the entries is then the only one that can tell.
+Raft guarantees that every leader has all committed entries.  The guarantee breaks when a node is started from an old
+copy of its directory, which the protocol cannot prevent.  Only a node that still has the lost entries can notice that.
 
-The backend compares a leader's entries with the applied ones.  That misses a snapshot, which has no entries, and a
-second leader of the same term.  So this module also compares the outlines of :mod:`~replica.applied_terms`.
+The backend compares a leader's entries with the applied ones.  That check misses two cases: a snapshot, which has no
+entries, and a second leader of the same term.  So this module also compares the two nodes' outlines of their applied
+history; see :mod:`~replica.applied_terms`.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 logger = logging.getLogger(__name__)
 
 _WRITE_EVERY_S: Final = 1.0
-#: A leader that this node cannot call must still be able to send its snapshot, before its own call times out.
+#: The timeout for a leader's outline.  A snapshot waits for it, so it is shorter than the leader's own timeout: a
+#: leader that this node cannot call must still be able to send its snapshot.
 _ASK_S: Final = 3.0
 
 
@@ -39,7 +41,7 @@ class _Member(LocalMember, Protocol):
 
 
 class AppliedWatch:
-    """``halt(message)`` stops ``node`` for good."""
+    """Records what ``node`` has applied, and checks leaders against it; ``halt(message)`` stops the node for good."""
 
     def __init__(self, node: _Member, halt: Callable[[str], None]) -> None:
         self._node = node
@@ -51,13 +53,13 @@ class AppliedWatch:
         self._following: asyncio.Task[None] | None = None
 
     async def keep_writing(self) -> None:
-        """Runs beside the node, until cancelled.  No write of the log waits for this file."""
+        """Save the outline to disk periodically, until cancelled.  Writes to the log never wait for this."""
         while True:
             await asyncio.sleep(_WRITE_EVERY_S)
             await shield(self._write())
 
     async def close(self) -> None:
-        """Write the file a last time; call this after the backend has stopped, and before it is closed."""
+        """Save the outline one last time.  Call this after the backend has stopped, and before it is closed."""
         for comparison in self._comparisons:
             comparison.cancel()
         await self._write()
@@ -104,7 +106,7 @@ class AppliedWatch:
             proceed()
 
     def leader_found(self, leader: Server) -> None:
-        """Compare with a new leader while its entries are taken, because waiting would delay every failover."""
+        """Check a new leader in the background.  Its entries are accepted meanwhile, so that no failover is delayed."""
         if self._following is not None:
             self._following.cancel()
         self._following = self._begin(self._compare_until_passed(leader))
@@ -116,7 +118,7 @@ class AppliedWatch:
         return comparison
 
     async def _compare_until_passed(self, leader: Server) -> None:
-        """A leader that has applied less than this node may still commit other entries in their places."""
+        """Keep comparing until the leader has applied as much as this node; until then it may still diverge."""
         own_index = self._node.backend.applied_terms.last.index
         while own_index and self._node.leader_id == leader.id:
             outline = await self._ask_outline(leader)

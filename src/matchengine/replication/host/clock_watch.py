@@ -1,8 +1,8 @@
 """Compares a node's clock with those of the voters, and keeps a wrong one from stamping entries.
 
-Rules of this file.  Every stamp is checked against the last comparison.  Followers compare as well, so a new leader
-need not wait.  What a leader proposes without a confirmed clock waits, in its order, until the clock is confirmed or
-another node leads.
+Rules of this file.  Every timestamp is checked against the last comparison.  Followers compare their clocks too, so
+that a new leader need not wait.  While a leader's clock is unconfirmed, its proposals are queued in order, until the
+clock is confirmed or another node leads.
 """
 
 from __future__ import annotations
@@ -34,13 +34,14 @@ from matchengine.v1.cluster_pb2_grpc import PeerStub
 
 logger = logging.getLogger(__name__)
 
-#: The pause between two comparisons; that of a node without one; that of a leader whose proposals wait.
+#: The time between comparisons: normally, until the first one has succeeded, and while a leader's proposals wait.
 _INTERVAL_S, _FIRST_S, _RETRY_S = 5.0, 1.0, 0.1
-#: Time limit for a voter to tell its time.
+#: The timeout for reading a voter's clock.
 _ASK_S: Final = 3.0
-#: A node that has not asked for so long was paused, or its steady clock has jumped with the other one.
+#: How long a comparison stays valid.  A longer gap means that the process was suspended, or that its monotonic clock
+#: jumped together with the wall clock.
 _VALID_NS: Final = 15_000_000_000
-#: As many as a backend takes.
+#: The maximum number of queued proposals, which equals a backend's own limit.
 _MAX_WAITING: Final = 65_536
 #: The latest time that an entry can have.
 _NEVER_NS: Final = 2**63 - 1
@@ -50,7 +51,7 @@ _Told: TypeAlias = dict[ServerId, Mapping[str, Checksum]]
 
 
 class ClockWatch:
-    """The clock of ``node``; ``on_checksums`` gets the checksums of each round, and the number of voters."""
+    """The clock of ``node``.  After each round, ``on_checksums`` gets the voters' checksums and their number."""
 
     def __init__(self, node: LocalMember, on_checksums: Callable[[_Told, int], None]) -> None:
         self._node = node
@@ -63,22 +64,22 @@ class ClockWatch:
         self._was_wrong = False
 
     def read_ns(self) -> int:
-        """The machine's wall clock, right or wrong."""
+        """The computer's wall clock, whether or not it is correct."""
         return time.time_ns()
 
     def stamp_ns(self) -> int:
-        """The time for an entry; 0, which stands for none, unless the clock is confirmed."""
+        """The timestamp for an entry, or 0 if the clock is not confirmed."""
         now_ns, steady_ns, found = self.read_ns(), time.monotonic_ns(), self._comparison
         if found is None or steady_ns > self._valid_until_ns or is_wrong(now_ns - steady_ns - found.base_ns):
             return 0
         return now_ns
 
     def deadlines_in_log(self, deadlines_ns: list[int]) -> list[int]:
-        """The latest stamps with which commands meet deadlines of the machine's clock."""
+        """Convert wall-clock deadlines to log time: for each, the latest timestamp that still meets it."""
         return deadlines_ns
 
     def overdue_before_ns(self) -> int:
-        """A command may be past its deadline if :meth:`deadlines_in_log` has made that earlier than this time."""
+        """The log time before which a deadline from :meth:`deadlines_in_log` may have passed."""
         return self.read_ns()
 
     @property
@@ -105,19 +106,19 @@ class ClockWatch:
         self._doubt.set()
 
     def leadership_changed(self, leading: bool) -> None:
-        """Act at once: a leader with a wrong clock gives way before a client has to wait for it."""
+        """Check the clock at once, so that a leader with a wrong clock hands over before any client has to wait."""
         self._doubt.set()
         while self._waiting and not leading:
             self._waiting.popleft()[1](Failure(NotLeaderError()))
 
     async def settle_doubts(self) -> None:
-        """Runs beside the node, until cancelled."""
+        """Confirm the clock or hand over whenever a leader has reason to doubt it, until cancelled."""
         while await self._doubt.wait():
             self._doubt.clear()
             await self._settle()
 
     async def _settle(self) -> None:
-        """Until this leader's clock is confirmed, or another node leads."""
+        """Compare clocks and try to hand over, until this leader's clock is confirmed or another node leads."""
         if self._was_wrong:
             await self._give_way()
         while self._node.is_leader and self.must_wait:
@@ -131,20 +132,20 @@ class ClockWatch:
     async def _give_way(self) -> None:
         for voter in self._comparison.right_voters if self._comparison else ():
             if self._node.is_leader and not self.stamp_ns():
-                with contextlib.suppress(MatchEngineError):  # the next voter, or the next turn
+                with contextlib.suppress(MatchEngineError):  # try the next voter, or retry in the next round
                     await self._node.transfer_leadership(voter)
 
     # --- comparing -------------------------------------------------------------------------
 
     async def keep_comparing(self) -> None:
-        """Runs beside the node, until cancelled."""
+        """Compare the clocks periodically, until cancelled."""
         while True:
             await self._compare(is_urgent=False)
             self._doubt.set()
             await asyncio.sleep(_INTERVAL_S if self._comparison else _FIRST_S)
 
     async def _compare(self, *, is_urgent: bool) -> None:
-        """Ask the voters, and put the result in force."""
+        """Read the voters' clocks, and adopt the result of the comparison."""
         try:
             configuration = (await self._node.status()).configuration
         except MatchEngineError:
@@ -163,7 +164,7 @@ class ClockWatch:
             for task in asking:
                 task.cancel()
         found, steady_ns = self._judge(voters, answers), time.monotonic_ns()
-        # While the voters are silent, a clock that has run steadily since it was confirmed stays so.
+        # If too few voters answer, a confirmed clock stays confirmed for as long as it runs steadily.
         if found is not None or steady_ns <= self._valid_until_ns:
             self._valid_until_ns = steady_ns + _VALID_NS
         if found is not None:
@@ -179,13 +180,14 @@ class ClockWatch:
         try:
             told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
         except grpc.aio.AioRpcError as error:
-            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or one of HashiCorp's own
-            # Having led all this time, the node has a majority: HashiCorp Raft votes also for a node that hangs.
+            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or a plain HashiCorp Raft node
+            # HashiCorp Raft's process still votes while its node hangs.  A node that has led throughout the timeout
+            # still has a majority, so it counts such a voter as present, but without a time.
             hangs = error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and is_urgent and self._node.is_leader
             if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
                 answers[server.id] = None
         else:
-            # Another node may have taken its former IP address.
+            # Another node may have taken over the voter's former IP address.
             if is_from(told, server, self._node.cluster_id):
                 answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
                 checksums[server.id] = told.checksums
@@ -227,12 +229,12 @@ class GivenClock(ClockWatch):
         return self._now_ns()
 
     def deadlines_in_log(self, deadlines_ns: list[int]) -> list[int]:
-        """See :class:`ClockWatch`.  A window is real time, which stamps do not show, so it is judged on arrival."""
+        """See :class:`ClockWatch`.  Deadlines are in real time and stamps are not, so each is judged on arrival."""
         now_ns = time.time_ns()
         return [_NEVER_NS if now_ns <= deadline_ns else 1 for deadline_ns in deadlines_ns]
 
     def overdue_before_ns(self) -> int:
-        """See :class:`ClockWatch`.  The log does not show when a window ends, so any of them may have ended."""
+        """See :class:`ClockWatch`.  The log does not have the real deadlines, so any of them may have passed."""
         return _NEVER_NS + 1
 
     async def keep_comparing(self) -> None:

@@ -1,7 +1,7 @@
 """The file that keeps a node from starting again after a majority has outvoted its replica.
 
-Without it, a service manager would start the node, which would serve its wrong state until the next comparison.  After
-a snapshot, that comparison may find nothing for a long time.
+Without this file, a service manager would restart the node, which would serve its wrong state until the next
+comparison.  If the node restarts from a snapshot, comparisons may not find the difference again for a long time.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ def mark_diverged(config: NodeConfig, difference: str) -> DivergedError:
 
 
 def require_unmarked(config: NodeConfig) -> None:
-    """Raise DivergedError if the node has stopped for a difference before; blocks."""
+    """Raise DivergedError if the node has stopped before because its replica differed; blocks."""
     path = Path(config.data_dir, _NAME)
-    if not os.path.isfile(path):  # also in a directory that cannot be used, of which the backend will say why
+    if not os.path.isfile(path):  # also if the directory is unusable, which the backend will report
         return
     try:
         difference = read_file(OsFileSystem(), path, _MAX_BYTES).decode(errors="replace").strip()

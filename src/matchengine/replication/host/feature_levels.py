@@ -25,13 +25,13 @@ from matchengine.util.shielding import shield
 
 logger = logging.getLogger(__name__)
 
-#: Time limit for a member to report its levels, in seconds.
+#: The timeout for a member to report its levels.
 ASK_S: Final = 2.0
 _ADDING: Final = (ChangeKind.ADD_VOTER, ChangeKind.ADD_NONVOTER)
 
 
 def _raising(levels: Levels) -> bytes:
-    """The entry that puts ``levels`` in force, with an identity for a cluster that gets one by them."""
+    """The entry that puts ``levels`` in force.  If they support a cluster identity, it also offers a new one."""
     return raise_levels_envelope(levels, new_identity() if levels.library >= CLUSTER_IDENTITY else 0)
 
 
@@ -45,15 +45,16 @@ class Upgrade(msgspec.Struct, frozen=True):
 
 
 class FeatureLevels:
-    """All methods run on the node's event loop.
+    """Reads and raises the levels, and checks new members against them.  All methods run on the node's event loop.
 
-    ``begin_at`` is the level of a cluster that this node founds; ``has_founded`` tells whether it did.
+    ``begin_at`` is the initial level if this node founds a cluster, and ``has_founded()`` tells whether it did.
     """
 
     def __init__(self, node: LocalMember, has_founded: Callable[[], bool], begin_at: Levels | None = None) -> None:
         self._node = node
         self._has_founded = has_founded
-        #: Held while members are asked, so that none joins between the answers and the entry that raises the levels.
+        #: Serializes upgrades and changes of membership, so that no member joins between the check of the members and
+        #: the entry that raises the levels.
         self._asking = asyncio.Lock()
         self._begin_at = self._checked(begin_at)
         #: The founder's entry that puts its levels in force.
@@ -143,14 +144,15 @@ class FeatureLevels:
             now = await self._node.status()
             if (now.term, now.configuration_index) != (before.term, before.configuration_index):
                 raise BusyError("the membership changed during the check of the feature levels; try again")
-            # An operator who gives up does not take the entry back, and a node that joins has to execute its level.
+            # Cancelling the call does not withdraw the entry.  So keep the lock until the entry is applied, or a node
+            # could join without being checked against the new level.
             outcome = await shield(self._node.propose_envelope(_raising(target)))
             text = "feature level %(level)s is in force since index %(index)d; it was %(before)s"
             logger.info(text, {"level": target, "index": outcome.index, "before": active})
             return Upgrade(active, self._require_active(), outcome.index, members)
 
     async def _require_leadership(self) -> None:
-        """Only a leader knows all members.  The read confirms that it leads and that its levels are current."""
+        """Raise unless this node leads, since only a leader knows all members.  The read makes its levels current."""
         if not self._node.is_leader:
             status = await self._node.status()
             raise NotLeaderError(status.leader_id, status.leader_address)
@@ -184,16 +186,16 @@ class FeatureLevels:
         begin: Callable[[], asyncio.Future[Outcome]],
         vet: Callable[[Server], Awaitable[None]],
     ) -> Index:
-        """Start the change by ``begin()``, unless it adds a node that cannot take part or loses the majority.
+        """Start the change with ``begin()``, unless it would add an unsuitable node or leave no running majority.
 
         Changes start in the order of the calls.  One that adds a server also waits for ``vet(server)``.
         """
         async with self._asking:
             await require_majority(self._node, change)
             if change.kind in _ADDING:
-                # After the wait for the majority, during which the new node may have started.
+                # Check only now, because the new node may have started during the wait for the majority.
                 await self._check_new_member(change, vet)
-                # The levels must not rise before it is a member, which an upgrade would ask.
+                # Keep the lock until the node is a member.  An earlier upgrade would not ask it for its levels.
                 return (await shield(begin())).index
             changing = begin()
         return (await changing).index
@@ -204,17 +206,17 @@ class FeatureLevels:
         try:
             await self._require_able(change)
         finally:
-            await vetting  # also after a refusal: a node of another cluster is what it looks for
+            await vetting  # even after a refusal, because it looks for nodes of another cluster
 
     async def _require_able(self, change: ChangeMembership) -> None:
-        """Raise RefusedError for a node with another cluster, too low a level or other classes, unless it is silent."""
+        """Raise RefusedError if the new node reports another cluster, too low a level, or incompatible classes."""
         await self.wait_begun()
         active = self.active
         if active is None or active == Levels() or not self._node.is_leader:
             return
         if change.server_id == self._node.config.id:
             return
-        # A silent node is added unchecked, so a distant one must have the time for its handshakes.
+        # A node that does not answer is added unchecked, so allow a distant one enough time for its handshakes.
         async with service_channel(change.address, self._node.tls) as channel:
             answer = await ask_levels(channel, HANDSHAKE_S)
         if answer is None:

@@ -1,8 +1,8 @@
 """Keeps a node from serving until it has compared the classes of its :class:`matchengine.Machine` with the others'.
 
-Rules of this file.  After each start, a node that has a leader serves no read and no result, and takes no snapshot,
-before the comparison has ended.  Members that serve already decide it, because they have given the data its meaning.
-If none does, as among founders, a majority of the voters decides.
+Rules of this file.  After each start, once a node has a leader, it serves no reads, returns no results and takes no
+snapshots until the comparison has ended.  Members that are already serving decide the comparison, because their classes
+define what the data means.  If no member is serving yet, as among founders, a majority of the voters decides.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from matchengine.replication.raft.types import Server, ServerId
 
 logger = logging.getLogger(__name__)
 
-#: Time limit for a member to announce its classes.
+#: The timeout for a member to announce its classes.
 _ASK_S: Final = 3.0
 _RETRY_S: Final = 0.2
 _REMEDY: Final = (
@@ -41,7 +41,10 @@ class _Member(LocalMember, Protocol):
 
 
 class FirstContact:
-    """``stop(error)`` stops ``node``.  All methods but :meth:`wait_for_confirmation` run on its event loop."""
+    """Compares the classes of ``node`` with those of the other members; ``stop(error)`` stops the node.
+
+    All methods except :meth:`wait_for_confirmation` run on the node's event loop.
+    """
 
     def __init__(self, node: _Member, stop: Callable[[Exception], None]) -> None:
         self._node = node
@@ -49,7 +52,8 @@ class FirstContact:
         #: Whether the classes are known to be those of the cluster.  Other state machines have none to compare.
         self.is_confirmed = codec_in(node.machine) is None
         self._has_leader = asyncio.Event()
-        #: Cleared from the first leader on, whose entries the node may misread, until the comparison has ended.
+        #: Cleared from when the first leader is known until the comparison ends, because the node may misread that
+        #: leader's entries.
         self.may_read = asyncio.Event()
         self.may_read.set()
         self._has_ended = threading.Event()
@@ -77,17 +81,17 @@ class FirstContact:
     def wait_for_confirmation(self) -> None:
         """Block the thread of a snapshot during the comparison; raises StoppedError if the node stops instead.
 
-        A snapshot by the wrong classes would stay in the directory, and the right program would restore it.
+        A snapshot written with the wrong classes would stay on disk, and the corrected program would later restore it.
         """
         if not self._has_leader.is_set():
-            return  # nothing of a leader has been applied; a recovery takes its snapshot now
+            return  # no leader's entries were applied yet; a recovery takes its snapshot at this point
         while not self._has_ended.wait(_RETRY_S):
             pass
         if not self.is_confirmed:
             raise StoppedError("node stopped before it had compared its classes")
 
     async def compare(self) -> None:
-        """Runs beside the node, until the classes are confirmed or the node stops."""
+        """Compare the classes in the background, until they are confirmed or the node stops."""
         try:
             await self._has_leader.wait()
             while not await self._is_accepted():  # noqa: ASYNC110 - no event tells that a member has started
@@ -108,7 +112,7 @@ class FirstContact:
             await asyncio.gather(self._recording, return_exceptions=True)
 
     def _release(self) -> None:
-        """Without a confirmation the backend has stopped, so the reads fail there."""
+        """Release the waiting reads and results.  Unless confirmed, the backend has stopped and the reads will fail."""
         self.may_read.set()
         self._has_ended.set()
         held, self._held = self._held, []
@@ -117,13 +121,13 @@ class FirstContact:
             done(outcome if self.is_confirmed else unknown)
 
     async def _is_accepted(self) -> bool:
-        """Ask the members once; False if that decides nothing, and MachineError if this node has to stop."""
+        """Ask the members once; returns False if undecided, and raises MachineError if this node has to stop."""
         node = self._node
         try:
             configuration = (await node.status()).configuration
         except MatchEngineError:
             return False
-        # A new member may hear from the leader before its log has the members.
+        # A new member may hear from the leader before its log contains the configuration.
         addresses = {server.id: server.address for server in configuration.servers}
         addresses.setdefault(node.leader_id, node.leader_address)
         others = [
@@ -147,7 +151,7 @@ class FirstContact:
         return has_majority
 
     async def _contacts(self, servers: list[Server]) -> dict[ServerId, Contact]:
-        """The members that answer; a member that hangs delays nothing once another vouches for this node."""
+        """The members' responses.  Returns as soon as one vouches for this node, in case another one hangs."""
         contacts: dict[ServerId, Contact] = {}
         asking = [asyncio.create_task(self._ask(server, contacts)) for server in servers]
         try:

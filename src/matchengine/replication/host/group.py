@@ -1,7 +1,7 @@
 """One replicated group as one of its members sees it: the log, the state machine, proposals, reads and membership.
 
-Rules of this file.  A group knows no port, client or quota.  Entries reach the backend in the order of the calls: what
-waits for a group commit is sent before any other entry.
+Rules of this file.  A group knows nothing of ports, clients or quotas.  Entries reach the backend in the order of the
+calls, so commands that are waiting for a group commit are sent before any other entry.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ T = TypeVar("T")
 
 
 def _timer_for(machine: StateMachine) -> StepTimer:
-    """Times a user's commands.  The exchange bounds its steps by their work, and needs no pauses."""
+    """A timer for the commands of a user's machine.  The exchange limits the work in each step, and needs none."""
     is_program = machine.is_program if isinstance(machine, SessionMachine) else not isinstance(machine, ContextFree)
     if not is_program:
         return StepTimer()
@@ -91,7 +91,7 @@ class Group:
         measurements = Measurements()
         self.measurements = measurements if config.metrics else None
         self.step_timer = _timer_for(machine)
-        if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
+        if isinstance(machine, SessionMachine):  # even without metrics, because replicas are compared
             self.context = machine.context
             machine = MeasuredMachine(machine, measurements, self._before_snapshot)
         else:
@@ -131,7 +131,7 @@ class Group:
         self.callbacks.add(self.clock.leadership_changed)
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
-        #: Set by what makes this node a member, until it has its suffrage.
+        #: Set by the code that joins this node to a cluster, until the node is a member with the requested suffrage.
         self.is_joining = False
 
     # --- life ------------------------------------------------------------------------------
@@ -147,7 +147,7 @@ class Group:
         self.callbacks.open()
 
     def tasks(self) -> Iterator[Coroutine[Any, Any, None]]:
-        """What has to run beside the open group, until it is cancelled."""
+        """The background tasks of the open group.  The caller runs them, and cancels them when the node stops."""
         yield self.recalling.keep_asking()
         yield self.lone_founder.keep_checking()
         yield self._applied_watch.keep_writing()
@@ -162,7 +162,7 @@ class Group:
         yield self.clock.settle_doubts()
 
     def leave(self) -> None:
-        """End Raft; what is in flight or comes later fails with StoppedError."""
+        """Stop Raft.  Calls that are in flight, and all later ones, fail with StoppedError."""
         self.backend.stop(StoppedError("the node was asked to stop"))
         asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a callback must not prevent this
         self._has_left = True
@@ -246,7 +246,7 @@ class Group:
         if leading is not self._leading:
             self._leading = leading
             if leading:
-                self.feature_levels.begin()  # before any callback: it is the first command
+                self.feature_levels.begin()  # before the callbacks, so that this is the first command
             self.callbacks.call(leading)
 
     # --- proposals and members -------------------------------------------------------------
@@ -323,14 +323,14 @@ class Group:
             done = self.measurements.proposal(done)
         done = self.first_contact.when_confirmed(done)
         if not self._leading and self.feature_levels.must_begin:
-            done(Failure(NotLeaderError()))  # the backend may lead already, before this node was told
+            done(Failure(NotLeaderError()))  # the backend may already lead, before this node has been told
         else:
             self._with_stamp(lambda: self.backend.replica.propose(data, done, extensions), done)
 
     def _with_stamp(self, propose: Callable[[], None], done: Done) -> None:
         """Call ``propose()`` as soon as this node's clock may stamp its entry."""
         if not self.clock.must_wait or self._has_left:
-            propose()  # a backend that has stopped says so
+            propose()  # a stopped backend reports the error itself
         elif self._leading:
             self.clock.hold(propose, done)
         else:
@@ -377,11 +377,11 @@ class Group:
         await self._index(lambda done: self.backend.replica.wait_applied(max(index, self._read_floor()), done))
 
     async def snapshot(self) -> Index:
-        """Take a snapshot; a caller that is cancelled waits for its end."""
+        """Take a snapshot.  A cancelled caller still waits for it to finish."""
         return await shield(self._index(lambda done: self.backend.replica.snapshot(done)))  # noqa: PLW0108 - none before open
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
-        """The applied index and ``look()``, which runs on a thread; a caller that is cancelled waits for its end."""
+        """Run ``look()`` on a thread; returns the applied index and the result.  A cancelled caller still waits."""
         given_up = threading.Event()
 
         def look_if_wanted() -> T:

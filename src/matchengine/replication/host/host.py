@@ -38,22 +38,22 @@ from matchengine.util.shielding import shield_opening
 
 logger = logging.getLogger(__name__)
 
-#: How long the services answer after Raft has ended.  If the server stopped at once, gRPC would end new calls with
-#: CANCELLED, after which clients do not try another node.
+#: How long the services keep responding after Raft has stopped.  If the server stopped at once, gRPC would fail new
+#: calls with CANCELLED, and clients do not try another node after that status.
 _FAREWELL_S: Final = 0.1
 #: The time for the last responses to be sent, once the program's own handlers have returned.
 _LAST_RESPONSES_S: Final = 0.5
 
 
 class Endpoint(Protocol):
-    """What a service listens on beside the gRPC server."""
+    """A listener that a service runs in addition to the gRPC server."""
 
     async def start(self) -> None:
         """Listen; raises OSError, whose text names the address, the reason and the remedy."""
         ...
 
     async def stop(self) -> None:
-        """End all connections; Raft has ended before."""
+        """Close all connections.  Raft has already stopped."""
         ...
 
 
@@ -112,7 +112,8 @@ class Host:
         require_node_threads()
         self._was_started = True
         self.group.context.capture()
-        # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
+        # Reserve the ports before anything is written.  Otherwise a cluster could be founded or recovered with an
+        # address that this node cannot use, and would keep that address.
         with await shield_opening(asyncio.to_thread(reserve_ports, self._config)):
             await self.group.open()
         for work in self.group.tasks():
@@ -137,7 +138,8 @@ class Host:
     async def _serve(self) -> None:
         config, group, admission, tls = self._config, self.group, self.admission, self.tls
         address = group.backend.service_address
-        # Behind HashiCorp's process, which ends TLS and has one connection for all clients, the socket is private.
+        # With HashiCorp Raft, the server listens on a private socket.  The Go process terminates TLS, and forwards all
+        # clients over one connection.
         is_forwarded = address.startswith("unix:")
         self._server = self._make_server(is_forwarded=is_forwarded)
         other_clusters = OtherClusters(config.id, group, lambda: group.lone_founder.is_lone)
@@ -170,7 +172,7 @@ class Host:
         for endpoint in self._endpoints:
             await endpoint.start()
         self.run_until_stopped(admission.connections.enforce(address))
-        # gRPC logs an error if its start is cancelled, as by a SIGTERM; the start is quick.
+        # gRPC logs an error if its start is cancelled, for example by SIGTERM.  The start is quick, so let it finish.
         await asyncio.shield(self._server.start())
 
     def _make_server(self, *, is_forwarded: bool) -> grpc.aio.Server:
@@ -215,7 +217,7 @@ class Host:
     def _group_stopped(self, error: Exception) -> None:
         if isinstance(error, StoppedError):
             return  # the node was asked to stop
-        # The log shows where a program failed.  For a failure of the environment, the text is enough.
+        # A bug in a program needs a traceback.  For a failure of the environment, the message is enough.
         is_fault = isinstance(error, MachineError) or not isinstance(error, MatchEngineError)
         fields = {"node": self._config.id, "error": text_of(error)}
         logger.critical("node %(node)s stops: %(error)s", fields, exc_info=error if is_fault else None)
@@ -241,7 +243,7 @@ class Host:
             await self._release(endpoint.stop())
         await self._release(self._stop_server())
         await self._release(self.group.close())
-        self._cancel_tasks()  # those of a start that was still in progress
+        self._cancel_tasks()  # a start that was still in progress may have added tasks
         note_closed_endpoint()
         if self._trial is not None and self._failure is None:
             await self._release(self._trial.try_after_stop())
@@ -255,17 +257,20 @@ class Host:
             shortening.cancel()
 
     async def _shorten_grace(self) -> None:
-        """Built-in streams, such as health checks, never end by themselves, and would use up the whole grace."""
+        """Shorten the grace period once the program's own calls have ended.
+
+        Built-in streams, such as health checks, never end by themselves, and would otherwise use up the whole period.
+        """
         if self._config.stop_grace_s > _LAST_RESPONSES_S:
             await self._own_calls.wait_ended()
-            await self._server.stop(_LAST_RESPONSES_S)  # gRPC applies the shortest grace of several
+            await self._server.stop(_LAST_RESPONSES_S)  # gRPC applies the shortest grace period that it is given
 
     def _cancel_tasks(self) -> None:
         for task in self._tasks:
             task.cancel()
 
     async def _release(self, closing: Awaitable[None]) -> None:
-        """Wait for ``closing``; an error must not keep the rest open, nor the process running."""
+        """Wait for ``closing``, and record any error instead of raising it, so that the rest of the shutdown runs."""
         try:
             await closing
         except Exception as error:
@@ -274,7 +279,7 @@ class Host:
 
 
 def open_tls(config: NodeConfig, *, has_clients: bool = True) -> TlsDirectory | None:
-    """The node's certificate; ValueError if it cannot be used, or is for somebody else."""
+    """Load the node's certificate; raises ValueError if it is unusable or was issued to another identity."""
     if not config.tls:
         return None
     tls = TlsDirectory(config.tls)
@@ -284,7 +289,8 @@ def open_tls(config: NodeConfig, *, has_clients: bool = True) -> TlsDirectory | 
             f"tls: the certificate in {config.tls} is for {found}, not for node {name}; "
             f"`matchengine cert node {name}` makes one"
         )
-    # Only clients and peers ask for these names.  A node that has none can do without, and has logged a warning.
+    # Only clients and peers verify these names.  A node without clients or without peers can run without the
+    # corresponding name; a warning has already been logged.
     spare = {
         "" if has_clients else name_fault((), ANY_NODE),
         "" if len(config.members) > 1 else name_fault((), host_of(name)),
@@ -295,7 +301,7 @@ def open_tls(config: NodeConfig, *, has_clients: bool = True) -> TlsDirectory | 
 
 
 def membership_hint(config: NodeConfig, configuration: Configuration) -> str:
-    """What keeps a node that has just started from taking part as its operator may expect; ``""`` if nothing does."""
+    """A warning if the node's membership is not what its operator probably expects; otherwise ``""``."""
     if not configuration.servers and config.members:
         return ""  # the backend has said which cluster it waits for
     if not configuration.servers:

@@ -3,15 +3,15 @@
 Rules of this file.  No command is proposed whose result could displace a key of the last :data:`REMEMBERED_S` seconds.
 The size of a result is not known in advance, so a command in flight reserves room for the largest one.
 
-A caller may hold a multiple of what is still free, like a queue in the shared buffer of a switch.  So a lone caller
-gets most of the memory, and the heaviest caller is always refused first.  The log does not say who used a key, so the
-keys of earlier leaders take room without counting against a caller.
+A caller may hold a multiple of the memory that is still free, like a queue in the shared buffer of a network switch.
+So a lone caller gets most of the memory, and the heaviest caller is always refused first.  The log does not record who
+used a key, so keys from earlier leaders take up room without counting against any caller.
 
-A gateway is one caller with many clients.  Each of its accounts counts against the gateway's share too, so that a
-caller gains nothing by naming more accounts.  An account may hold a part of what its gateway can still take, so heavy
-accounts are refused before the gateway is.
+A gateway is one caller with many clients.  Each of its accounts also counts against the gateway's share, so that a
+caller gains nothing by naming more accounts.  An account may hold a fraction of the gateway's remaining room, so heavy
+accounts are refused before the whole gateway is.
 
-Each kept answer is charged once, though a duplicate of a request in flight puts its key into two reservations.
+Each kept answer is charged only once, even if a retry of a request in flight puts its key into two reservations.
 """
 
 from __future__ import annotations
@@ -28,22 +28,25 @@ from matchengine.replication.ingress.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, KeptAnswer, bytes_of
 
-#: A lone caller gets seven eighths of the memory.
+#: A caller may hold this multiple of the free memory, so a lone caller gets seven eighths of the total.
 _MAX_HELD_PER_FREE: Final = 7
-#: An account may hold this part of what its gateway can still take, so a lone account gets a quarter of the memory.
+#: An account may hold this fraction of its gateway's remaining room, so a lone account gets a quarter of the memory.
 _MAX_HELD_PER_ROOM: Final = 2 / 5
-#: A spare share is a quarter of what all others have left.
+#: The same ratio for a gateway's spare share, which thus gets a quarter of what all other holders leave free.
 _SPARE_HELD_PER_FREE: Final = 1 / 3
 #: How many holders the metric names.
 _HEAVIEST: Final = 10
 _MEBIBYTE: Final = 2**20
 
-#: A caller, with one of the accounts for which it sends keys, or with None for the caller as a whole.
+#: A caller and one of the accounts for which it sends keys; the account is None for the caller's total.
 _Holder: TypeAlias = tuple[str, int | None]
 
 
 class Reservation(NamedTuple):
-    """A command in flight, with the names of its new keys.  ``by_account`` divides an answer of a gateway."""
+    """A command in flight, with the names of its new keys.
+
+    For a gateway, ``by_account(answer)`` returns how many bytes of a kept answer to charge to each account.
+    """
 
     caller: str
     names: list[bytes]
@@ -52,12 +55,12 @@ class Reservation(NamedTuple):
 
 
 def from_spare_share(caller: str, names: list[bytes]) -> Reservation:
-    """A reservation in the small second share of a gateway, which its accounts cannot use up."""
+    """A reservation in a gateway's small spare share, which is for requests that belong to no account."""
     return Reservation(f"no account at {caller}", names, max_held_per_free=_SPARE_HELD_PER_FREE)
 
 
 class _Charges(NamedTuple):
-    """Who holds what in the span of answers at the position ``span``, and the first name of each of these answers."""
+    """The bytes of each holder in the span of answers at position ``span``, and the first key of each answer."""
 
     span: int
     held_bytes: defaultdict[_Holder, int]
@@ -79,7 +82,10 @@ class IdShares:
         self._released = asyncio.Event()
 
     def try_reserve(self, reservation: Reservation, now_ns: int) -> bool:
-        """Reserve room for keys; False if commands in flight must end first, and BusyError if that cannot help."""
+        """Reserve room for keys; returns False if commands in flight must end first.
+
+        Raises BusyError if the caller's share is used up even without the commands in flight.
+        """
         self.update(now_ns)
         caller = reservation.caller
         largest_bytes = self._largest_bytes(reservation)
@@ -99,10 +105,10 @@ class IdShares:
         """The accounts of a gateway that have used up their shares, each with the text of its error."""
         self.update(now_ns)
         gateway_bytes = self._held_bytes.get((caller, None), 0)
-        # Each byte that the gateway takes also lowers its share.
+        # Each byte that the gateway takes also reduces the free memory, and with it the gateway's share.
         room_bytes = (_MAX_HELD_PER_FREE * self._free_bytes() - gateway_bytes) / (_MAX_HELD_PER_FREE + 1)
         max_bytes = max(room_bytes, 0) * _MAX_HELD_PER_ROOM
-        if gateway_bytes <= max_bytes:  # spares most batches a step for each account
+        if gateway_bytes <= max_bytes:  # fast path: no account can be above its share
             return {}
         return {
             account: self._refusal(held_bytes, f"account {account}")
@@ -111,7 +117,7 @@ class IdShares:
         }
 
     def release(self, reservation: Reservation) -> None:
-        """Replace the reservation of a command that has ended by what its keys take."""
+        """Release the reservation of a command that has ended, and charge the bytes that its keys really take."""
         reserved_bytes = self._reserved_bytes.pop(reservation.caller, 0) - self._largest_bytes(reservation)
         if reserved_bytes > 0:
             self._reserved_bytes[reservation.caller] = reserved_bytes
@@ -127,7 +133,7 @@ class IdShares:
         await self._released.wait()
 
     def update(self, now_ns: int) -> None:
-        """Count the keys that are recent at this time."""
+        """Recount the recent keys as of ``now_ns``, and drop the charges for older ones."""
         self._follow_restore()
         first_span = self._answers.first_span_since(now_ns - REMEMBERED_S * 10**9)
         self.recent_bytes = self._answers.bytes_from(first_span)
@@ -174,7 +180,7 @@ class IdShares:
         return self._machine.limits.first_answer_bytes + OVERHEAD_BYTES * len(reservation.names)
 
     def _refusal(self, held_bytes: int, who: str) -> str:
-        """The text names no other holder, because a web client may read it."""
+        """The error text for ``who``.  It names no other holder, because a web client may read it."""
         others_bytes = max(self.recent_bytes - held_bytes, 0)
         all_bytes = self._machine.limits.first_answers_bytes
         return (

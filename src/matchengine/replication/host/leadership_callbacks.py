@@ -14,7 +14,7 @@ from matchengine.errors import BusyError, NotLeaderError, StoppedError
 
 logger = logging.getLogger(__name__)
 
-#: Before a failed job starts again.  The pause doubles with each failure in a row.
+#: The delay before a failed job is restarted.  It doubles with each consecutive failure.
 _FIRST_PAUSE_S: Final = 0.1
 _MAX_PAUSE_S: Final = 10.0
 _NOT_LEADING: Final = (NotLeaderError, StoppedError)
@@ -24,7 +24,7 @@ _Work: TypeAlias = Coroutine[Any, Any, object]
 
 class _Callback(NamedTuple):
     function: Callable[[bool], object]
-    #: The context in which it was added.  A change may be noticed in the context of some client's call.
+    #: The context in which the callback was added.  The current context may belong to some client's call.
     context: Context
     must_restart: bool
 
@@ -35,12 +35,12 @@ class LeadershipCallbacks:
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
         self._callbacks: list[_Callback] = []
-        #: The tasks that run, and whether each has begun with a leadership.
+        #: The running tasks, and whether each is a leader's job, which is cancelled when leadership ends.
         self._tasks: dict[asyncio.Task[None], bool] = {}
         self._is_open = asyncio.Event()
         #: How often leadership has changed.
         self._changes = 0
-        #: The jobs of the present leadership that an exception has ended for good.
+        #: How many jobs of the current leadership have failed and will not be restarted.
         self.failed_jobs = 0
         self.job_restarts = 0
 
@@ -50,11 +50,11 @@ class LeadershipCallbacks:
         self._callbacks.append(_Callback(callback, copy_context(), restart))
 
     def open(self) -> None:
-        """The node can be used, so tasks may begin.  A lone voter may lead before that."""
+        """Let tasks begin, now that the node is usable.  A lone voter may become the leader before that."""
         self._is_open.set()
 
     def call(self, leading: bool) -> None:
-        """Leadership has changed."""
+        """Cancel the jobs of the previous leadership, and call every callback with ``leading``."""
         self._changes += 1
         self.failed_jobs = 0
         for task, is_leaders_job in self._tasks.items():
@@ -75,7 +75,7 @@ class LeadershipCallbacks:
         task = asyncio.create_task(running, context=callback.context.copy())
         self._tasks[task] = is_leaders_job
         task.add_done_callback(self._tasks.pop)
-        # Python warns of a coroutine whose task was cancelled before it began.
+        # If the task is cancelled before it starts, Python would warn that the coroutine was never awaited.
         task.add_done_callback(lambda _: work.close())
 
     async def _run(self, work: _Work) -> None:
@@ -84,7 +84,7 @@ class LeadershipCallbacks:
             _log_end(self._fields_of(work), error)
 
     async def _run_job(self, work: _Work, callback: _Callback) -> None:
-        """Run a leader's job.  It has failed for good only if it raises while this leadership lasts."""
+        """Run a leader's job, and restart it if requested.  An error after leadership ends is no failure of the job."""
         changes = self._changes
         fields = self._fields_of(work)
         await self._is_open.wait()
@@ -126,7 +126,7 @@ def _log_restart(fields: dict[str, str], error: BaseException, pause_s: float) -
 
 
 async def _error_of(work: _Work) -> BaseException | None:
-    """What ``work`` raises; only the cancellation of the current task passes."""
+    """The exception that ``work`` raises, or None.  Only a cancellation of the current task propagates."""
     try:
         await work
     except asyncio.CancelledError as error:
@@ -146,7 +146,7 @@ async def _call_again(callback: _Callback) -> None:
 
 
 def _require_one_argument(callback: Callable[[bool], object]) -> None:
-    """Otherwise the mistake would stop each node only when it becomes the leader."""
+    """Check the signature now.  Otherwise a wrong one would stop each node only when it becomes the leader."""
     try:
         inspect.signature(callback, follow_wrapped=False).bind(True)
     except TypeError as error:

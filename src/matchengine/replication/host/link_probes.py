@@ -24,9 +24,9 @@ from matchengine.v1.cluster_pb2_grpc import PeerStub
 
 _INTERVAL_S: Final = 2.0
 _TIMEOUT_S: Final = 3.0
-#: A round trip is the shortest of this many probes, because a busy process answers some of them late.
+#: The round trip is the minimum of this many probes, because a busy process answers some of them late.
 _SAMPLES: Final = 4
-#: A link closes after it has not been used for this many rounds of probes, so that the calls on it can end first.
+#: A link is closed only after this many rounds without use, so that its calls can finish first.
 _UNUSED_ROUNDS: Final = 15
 
 
@@ -43,7 +43,7 @@ class LinkProbes:
         return {member: min(samples) for member, samples in self._samples.items()}
 
     async def keep_probing(self) -> None:
-        """Runs beside the node, until cancelled."""
+        """Probe all links periodically, and close the unused ones, until cancelled."""
         while True:
             for _ in range(_UNUSED_ROUNDS):
                 await asyncio.gather(self._probe_all(), asyncio.sleep(_INTERVAL_S))
@@ -58,7 +58,7 @@ class LinkProbes:
         others = [server for server in configuration.servers if server.id != self._node.config.id]
         for removed in self._samples.keys() - {server.id for server in others}:
             del self._samples[removed]
-        # On the other backend, entries travel on the connections of the Go process.
+        # With HashiCorp Raft, the Go process sends the entries on its own connections, so no bulk channel is probed.
         with_bulk = others if self._node.config.engine == BackendName.MATCHENGINE else []
         bulk_probes = [self._probe(server, self._node.links.to(server).bulk) for server in with_bulk]
         await asyncio.gather(*map(self._measure, others), *bulk_probes)
@@ -86,6 +86,7 @@ class LinkProbes:
             return is_refusal(error)
         if is_from(told, server, self._node.cluster_id):
             return True
-        # Another node has taken the member's former IP address.  gRPC looks a name up only when a connection fails.
+        # Another node has taken over the member's former IP address.  Force a reconnect, because gRPC resolves a name
+        # again only when a connection fails.
         link.reconnect()
         return False

@@ -1,8 +1,9 @@
 """Stops a node that has founded a cluster alone, when it turns out to be a member of an older one.
 
-A founder that has lost its disk, and starts with ``bootstrap`` again, has nobody to ask.  Its new entries get the
-indexes and terms of its old ones, so Raft could not tell the two histories apart.  But until such a founder adds a
-member, no peer has a reason to call it.  So its backend refuses all peers, and this module finds out who they are.
+A founder that has lost its disk and is started with ``bootstrap`` again has nobody to ask about its past.  Its new
+entries get the same indexes and terms as its old ones, so Raft cannot tell the two histories apart.  However, no peer
+has a reason to call a new founder before it adds a member.  So its backend refuses all peers until then, and this
+module checks whether a caller's cluster already lists the node as a member.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class _Member(LocalMember, Protocol):
 
 
 class LoneFounder:
-    """``halt(message)`` stops ``node`` for good."""
+    """Checks whether ``node`` belongs to an older cluster; ``halt(message)`` stops the node for good."""
 
     def __init__(self, node: _Member, halt: Callable[[str], None]) -> None:
         self._node = node
@@ -42,12 +43,12 @@ class LoneFounder:
         return self._node.has_opened and self._node.backend.data_dir.is_lone_founder
 
     def called_by(self, caller: Server) -> None:
-        """A peer has sent a Raft request."""
+        """Queue a peer that has sent a Raft request, so that its cluster is checked."""
         with contextlib.suppress(asyncio.QueueFull):  # peers call again
             self._callers.put_nowait(caller)
 
     async def keep_checking(self) -> None:
-        """Runs beside the node, while it is alone."""
+        """Check the peers that call, for as long as the node is a lone founder."""
         if self.is_lone:
             await self._end_unless_alone()
         while self.is_lone:
@@ -55,14 +56,17 @@ class LoneFounder:
             await self._halt_if_member_of(caller)
 
     async def vet_new_member(self, server: Server) -> None:
-        """Call this before ``server`` is added.  A script that sets up a cluster again would add the old members."""
+        """Check ``server`` before it is added, because a setup script that is run again would add the old members."""
         if self.is_lone and server.id != self._node.config.id:
             await self._halt_if_member_of(server)
 
     def begin_change(
         self, change: ChangeMembership, propose: Callable[[], asyncio.Future[Outcome]]
     ) -> asyncio.Future[Outcome]:
-        """Return ``propose()``.  A founder's first member may get the entry and call back before the founder has it."""
+        """Start a change with ``propose()``.  If it adds the first other member, stop being a lone founder first.
+
+        The new member may receive the entry and call back before the founder has stored the entry itself.
+        """
 
         async def end_and_propose() -> Outcome:
             await self._end()
@@ -72,7 +76,7 @@ class LoneFounder:
         return asyncio.ensure_future(end_and_propose()) if self.is_lone and adds_another else propose()
 
     async def _end_unless_alone(self) -> None:
-        """An older version may have added members, or a crash may have kept the node from founding."""
+        """Clear an outdated mark: an older version may have added members, or a crash interrupted the founding."""
         with contextlib.suppress(MatchEngineError):  # the node has stopped
             members = (await self._node.status()).configuration.servers
             if [member.id for member in members] != [self._node.config.id]:

@@ -1,7 +1,7 @@
 """Refuses a change of members after which too few voters would be running.
 
-A new configuration is in force at once.  Without a majority of its voters the leader steps down, and then no node can
-take the change back.
+A new configuration takes effect at once.  If a majority of its voters is not running, the leader steps down, and then
+no node can undo the change.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _PAUSE_S: Final = 0.1
 
 
 async def require_majority(node: LocalMember, change: ChangeMembership) -> None:
-    """Return as soon as a majority of the voters after ``change`` has answered ``node``; otherwise RefusedError."""
+    """Wait until a majority of the voters after ``change`` has answered ``node``; RefusedError after ``WAIT_S``."""
     present = (await node.status()).configuration
     try:
         voters = _voters(changed(present, change))
@@ -61,13 +61,14 @@ def _voters(configuration: Configuration) -> list[Server]:
 
 
 async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]) -> None:
-    """Take ``server`` out of ``absent`` when it answers on such a connection as Raft would make."""
+    """Remove ``server`` from ``absent`` once it answers on the kind of connection that Raft uses."""
     async with peer_channel(server.address, node.tls, server.id) as channel:
         while True:
             try:
                 status = await ClusterStub(channel).Status(StatusRequest())
             except grpc.aio.AioRpcError:
-                # A server runs there.  It may be busy, or be a node of HashiCorp's own, which has no status.
+                # If the connection is up, a server is running.  It may be busy, or be a plain HashiCorp Raft node,
+                # which has no status call.
                 if channel.get_state() is grpc.ChannelConnectivity.READY:
                     break
             else:

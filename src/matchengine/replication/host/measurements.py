@@ -1,6 +1,6 @@
-"""What a node measures while it works: about a microsecond for each entry of the log.
+"""A node's measurements of its own work, which cost about a microsecond per log entry.
 
-An entry holds a batch of a client, or many small commands, so this is next to nothing for each order.
+An entry holds a client's batch or many small commands, so the cost per order is negligible.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from matchengine.util.answers import Answer
 from matchengine.util.histogram import Histogram
 
 _MINUTE_NS: Final = 60 * 10**9
-#: How many checksums of a kind a node keeps, for members that lag or were out of reach.
+#: How many checksums of each kind a node keeps, to compare with members that lag or were unreachable.
 _RECENT: Final = 16
 
 
@@ -41,12 +41,12 @@ def keep_recent(checksums: dict[Index, bytes], index: Index, value: bytes) -> No
 
 
 class AnswersCheck:
-    """The checksum of all answers in a minute of the log, by which replicas that went apart are found.
+    """A checksum of all answers in each minute of log time, which reveals replicas that have diverged.
 
-    Replicas give equal answers to equal entries.  The log's time is a part of the state, so a minute begins and ends
-    with the same entries on all of them, and stays the last one until a command comes in a later minute.  From library
-    level 7 on, only :attr:`SessionMachine.results` count: the stored answer that a repeated command gets may be from
-    an earlier version of the program on one node, and made anew on another.
+    Replicas give equal answers to equal entries.  Log time is part of the state, so a minute begins and ends with the
+    same entries on all replicas.  A minute ends only when a command arrives in a later one.  From library level 7 on,
+    only :attr:`SessionMachine.results` count.  A retried command gets a stored answer, which an earlier version of the
+    program may have computed on one node, and the current version on another.
     """
 
     def __init__(self) -> None:
@@ -58,7 +58,8 @@ class AnswersCheck:
         self._last_index: Index = 0
         self._running = 0
         self._is_whole = True
-        #: Not by minute, because a repair of the log's time lets a minute come again.
+        #: The checksums of completed minutes.  Keyed by last index, because a minute can recur after log time is
+        #: repaired.
         self._ended: dict[Index, bytes] = {}
         self._covers_results = False
 
@@ -69,13 +70,13 @@ class AnswersCheck:
         return self._ended | ({self._last_index: self._running.to_bytes(4)} if is_running else {})
 
     def begin_again(self) -> None:
-        """A snapshot has replaced the state, in the middle of a minute; on the thread of the restore."""
+        """Start over, because a snapshot has replaced the state in mid-minute.  Runs on the thread of the restore."""
         self._is_whole = False
         self._current = None
         self._ended = {}
 
     def cover_only_results(self) -> None:
-        """Forget the checksums from below library level 7, which may rightly differ between replicas."""
+        """Forget the checksums from below library level 7, which may legitimately differ between replicas."""
         if not self._covers_results:
             self._covers_results = True
             self._ended = {}
@@ -110,7 +111,7 @@ class Measurements:
         self.commit = Histogram()
         #: How long the state machine worked on an entry.
         self.apply = Histogram()
-        #: Since when each entry that was proposed at this node waits for its outcome, oldest first.
+        #: The start time of each proposal of this node that has no outcome yet, oldest first.
         self._waiting: dict[object, int] = {}
         #: Proposals that failed, by the class of their error.
         self.failed: Counter[str] = Counter()
@@ -125,7 +126,7 @@ class Measurements:
         #: The recent hashes of the state by index, since the last restore.
         self.state_hashes: dict[Index, bytes] = {}
         self.calls = CountedCalls()
-        #: By the old role and the new one.  All begin with 0: Prometheus sees no rise in a counter that appears.
+        #: Counts by old and new role.  All start at 0, because Prometheus misses the first increase of a new counter.
         self.role_changes = dict.fromkeys(permutations(Role, 2), 0)
         #: How often this node has learned of a leader other than the last one.
         self.leader_changes = 0
@@ -138,11 +139,11 @@ class Measurements:
         return len(self._waiting)
 
     def oldest_pending_ns(self) -> int:
-        """For how long the oldest of them has waited; 0 without any."""
+        """How long the oldest pending proposal has waited; 0 if there is none."""
         return perf_counter_ns() - next(iter(self._waiting.values())) if self._waiting else 0
 
     def note(self, state: SoftState) -> None:
-        """The role, the term or the known leader has changed."""
+        """Count a change of role or leader, if ``state`` shows one."""
         if state.role is not self._role:
             self.role_changes[self._role, state.role] += 1
             self._role = state.role
@@ -151,7 +152,7 @@ class Measurements:
             self._leader = state.leader_id
 
     def proposal(self, done: Done) -> Done:
-        """A callback in the place of ``done`` that also measures; for a proposal that begins now."""
+        """Start timing a proposal; returns the callback to use instead of ``done``."""
         key = object()
         self._waiting[key] = perf_counter_ns()
 
@@ -167,7 +168,7 @@ class Measurements:
 
 
 class MeasuredMachine:
-    """``inner`` for a backend, with the time that it takes.  Everything else of the node uses ``inner`` itself.
+    """Wraps ``inner`` for the backend, and times its work.  The rest of the node uses ``inner`` directly.
 
     ``before_snapshot()`` is called on the thread of a snapshot, which it may delay or refuse.
     """
@@ -230,7 +231,7 @@ class MeasuredMachine:
 
 
 class _MeasuredExecution:
-    """Adds up the steps, because the node does other work between them."""
+    """Times an execution as the sum of its steps, because the node does other work between them."""
 
     __slots__ = ("_execution", "_index", "_machine", "_measurements", "_spent_ns")
 
@@ -256,7 +257,7 @@ class _MeasuredExecution:
                 self._measurements.answers.cover_only_results()
                 compared = machine.results
             self._measurements.answers.add(self._index, machine.time, compared)
-            machine.results.clear()  # an answer may be large, and the next entry far away
+            machine.results.clear()  # answers may be large, and the next entry may not come soon
         return chunks
 
 
@@ -265,14 +266,14 @@ class _MeasuredExecution:
 
 
 class CountedCalls:
-    """``ended`` counts calls by method and status.  ``durations`` has those with one request and one answer."""
+    """``ended`` counts calls by method and status, and ``durations`` times the unary calls."""
 
     def __init__(self) -> None:
         self.ended: Counter[tuple[str, str]] = Counter()
         self.durations = Histogram()
 
     def observe(self, serve: Serve, method: str, is_single: bool) -> Serve:
-        """``serve``, with its calls counted; ``is_single`` if they have one request and one answer."""
+        """Wrap ``serve`` so that its calls are counted; ``is_single`` is true for a unary method."""
         name = method.removeprefix("/")
 
         async def counted(requests: Any, context: Any) -> Any:
@@ -299,14 +300,14 @@ class CountedCalls:
 # --- metrics -------------------------------------------------------------------------------
 # What a service adds to the metrics of its node.
 
-#: Returns a number, or several by the value of the metric's label.
+#: Returns a number, or a number for each value of the metric's label.
 ReadMetric: TypeAlias = Callable[[], float | Mapping[str, float]]
 
 
 class Metric(NamedTuple):
     """One metric; ``name`` comes without the prefix ``matchengine_``, and ends with ``_total`` if it only grows.
 
-    ``read()`` is called for each page, on the node's thread and between two commands of the state machine.
+    ``read()`` is called on each scrape, on the node's thread and between two commands of the state machine.
     """
 
     name: str

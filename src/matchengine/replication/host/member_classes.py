@@ -1,7 +1,8 @@
 """Compares the classes of a :class:`matchengine.Machine` on this node with those that another node announces.
 
-A node's own record (:mod:`backends.stored_classes`) says nothing about the data of the others.  Reading would not show
-it that a value has another meaning, and below library level 6 not even that it misses commands.
+A node's own record (:mod:`backends.stored_classes`) says nothing about the data of the other nodes.  Decoding their
+data would not reveal that a value has a different meaning there.  Below library level 6, the node would not even notice
+that it lacks some commands.
 """
 
 from __future__ import annotations
@@ -20,24 +21,27 @@ from matchengine.util.decoded_types import prepared
 
 
 class _Classes(msgspec.Struct):
-    """The present types, each followed by those of the migrations.  A machine's own ``restore`` has none."""
+    """The current types, each followed by the older types that it migrates from.
+
+    ``states`` is empty for a machine with its own ``restore``.
+    """
 
     commands: Annotated[list[Description], msgspec.Meta(min_length=1)]
     states: list[Description]
-    #: Whether the node serves with these classes.  Releases up to 0.5.0 do so from their start.
+    #: Whether the node is serving with these classes.  Versions up to 0.5.0 serve as soon as they start.
     is_serving: bool = True
 
     def misfits_of(self, writer: _Classes) -> list[Difference]:
         found = misfits(writer.commands[0], self.commands, "the command")
         if writer.states and self.states:
-            # The node sees any other difference itself, if it ever gets a snapshot.
+            # Only hidden differences matter here.  The node notices any other kind when it restores a snapshot.
             found += [each for each in state_misfits(writer.states[0], self.states) if each.is_hidden]
             found += changed_defaults(writer.states[:1], self.states[0], is_state=True)
             found += changed_start_classes(writer.states[0], self.states[0])
         return found
 
     def conflicts_with(self, other: _Classes) -> list[Difference]:
-        """What one of the two would misread in the other's data, as this one sees it if it can."""
+        """What either node would silently misread in the other's data, preferably from this node's point of view."""
         hidden = [each for each in self.misfits_of(other) if each.is_hidden]
         return hidden or [each for each in other.misfits_of(self) if each.is_hidden]
 
@@ -45,7 +49,7 @@ class _Classes(msgspec.Struct):
 class Contact(NamedTuple):
     """What the announced classes of another member mean for this node."""
 
-    #: The values that the two would understand differently; empty if there are none, or if the member does not say.
+    #: The values that the two nodes would interpret differently; empty if none, or if the member announces no classes.
     conflict: str = ""
     is_serving: bool = False
 
@@ -83,12 +87,12 @@ def contact_with(machine: StateMachine, announced: bytes) -> Contact:
 
 
 def joining_misfit(machine: StateMachine, announced: bytes) -> str:
-    """Why a node with the ``announced`` classes cannot replicate ``machine``; ``""`` if it can, or does not say."""
+    """Why a node with the ``announced`` classes cannot replicate ``machine``; ``""`` if it can, or announces none."""
     own = _classes_of(machine)
     other = _decoded(announced)
     if own is None or other is None:
         return ""
-    # An older version, to which this one has only added, can take part as it does in a rolling upgrade.
+    # If this version has only added to the other's classes, the older node can take part, as in a rolling upgrade.
     is_older = not _Classes(own.commands[:1], own.states[:1]).misfits_of(other)
     unreadable = [] if is_older else other.misfits_of(own)
     return _text_of(unreadable or other.conflicts_with(own))

@@ -1,7 +1,8 @@
 """Decides from checksums whether a majority has outvoted a replica.
 
-Rule of this file: the members of a majority agree at every point that two of them share.  If one point were enough, a
-machine that draws random numbers would have each replica outvoted at another point, and the whole cluster would stop.
+Rule of this file: a majority counts only if its members agree with each other at every point that they have in common.
+If agreement at one point were enough, a machine that draws random numbers could have each replica outvoted at a
+different point, and the whole cluster would stop.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from matchengine.replication.raft.types import ServerId
 
 
 class Point(NamedTuple):
-    """Where a checksum was made, and of what; points sort by their place in the log."""
+    """The position and kind of a checksum; points sort by their position in the log."""
 
     at: int
     kind: str
@@ -36,7 +37,7 @@ def differences(one: Checksums, other: Checksums) -> list[Point]:
 
 
 def outvoted(own: Checksums, witnesses: Mapping[ServerId, Checksums], voter_count: int) -> Verdict | None:
-    """The earliest proof against ``own``, or None.  ``witnesses`` are the other voters that can be compared."""
+    """The earliest point at which a majority outvotes ``own``, or None.  ``witnesses`` are the comparable voters."""
     quorum = voter_count // 2 + 1
     for point in sorted(own):
         dissenters = [member for member, theirs in witnesses.items() if theirs.get(point, own[point]) != own[point]]

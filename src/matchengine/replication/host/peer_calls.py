@@ -1,6 +1,6 @@
-"""What a member asks of itself, and of its peers apart from Raft: the leader's read index, and any node's status.
+"""What the host's checks need from their own node, and their calls to peers outside Raft, such as for a read index.
 
-Leaders on HashiCorp Raft have no Peer service, so their read index comes from a barrier over RaftAdmin.
+A plain HashiCorp Raft leader has no Peer service, so its read index comes from a barrier over RaftAdmin.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class LocalMember(Protocol):
 
     @property
     def applied(self) -> Index:
-        """Index of the newest entry that the machine has passed."""
+        """The index of the last entry that the machine has applied."""
         ...
 
     @property
@@ -76,7 +76,7 @@ class LocalMember(Protocol):
         ...
 
     async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
-        """The applied index, and the result of the function that ``copy()`` returns there."""
+        """Call ``copy()`` in a pause, then the function that it returns; returns the applied index and the result."""
         ...
 
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
@@ -123,21 +123,22 @@ def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-#: Whichever event loop is running; a node is made before it has one.
+#: Schedules on whichever event loop is running, because a node is constructed before it has a loop.
 RUNNING_LOOP: Final = Scheduler(soon, _later, _now_s)
 
 
 def is_from(told: ReadClockResponse, server: Server, cluster_id: str) -> bool:
-    """Whether a response is from ``server`` of this cluster.  Older versions name neither."""
+    """Whether a response is from ``server`` of this cluster.  Older versions report neither id, and are accepted."""
     is_of_other_cluster = len({told.cluster_id, cluster_id} - {""}) > 1
     return told.id in ("", server.id) and not is_of_other_cluster
 
 
 class LeaderReader:
-    """Asks the leader for read indexes, on ``channel_to(address)``; reads that come together share a question.
+    """Asks the leader for read indexes on ``channel_to(address)``, with one question for reads that arrive together.
 
-    ``silence_s`` has to allow for a busy leader.  Otherwise followers repeat their questions faster than it takes new
-    calls, and it answers only calls that were given up.  A leader that is gone is left sooner, by :meth:`follow`.
+    The timeout ``silence_s`` must be long enough for a busy leader.  Otherwise followers retry faster than the leader
+    accepts calls, and it only ever answers calls that have already timed out.  A long timeout does not delay a
+    failover, because :meth:`follow` cancels the questions to a former leader.
     """
 
     def __init__(self, silence_s: float, channel_to: Callable[[str], grpc.aio.Channel]) -> None:
@@ -155,7 +156,7 @@ class LeaderReader:
         return await index
 
     def follow(self, address: str) -> None:
-        """This node has learned of a leader, or lost it (``""``).  Questions to any other node fail."""
+        """Record the current leader, or ``""`` for none.  Questions to any other node fail."""
         self._reads.follow(address)
         for question, asked in self._questions.items():
             if asked != address:
@@ -173,9 +174,9 @@ class LeaderReader:
                 if not question.cancelled():
                     result = question.result()
             finally:
-                done(result)  # in any case, or all later reads would wait for it
+                done(result)  # even after an exception, or later reads would wait for this question
 
-        # Not in the task itself, because a task that is cancelled before its start never runs.
+        # A callback instead of code in the task, because a task that is cancelled before it starts never runs.
         question.add_done_callback(ended)
 
     async def _answer(self, address: str) -> int | Failure:
@@ -190,7 +191,7 @@ class LeaderReader:
             raise_if_cancelled()
             if not is_timeout(error):
                 return Failure(NotLeaderError(why=_LOST_LEADER.format(address)))
-            # Questions that were in flight together have met the same silence, which doubles the timeout once.
+            # Concurrent questions time out for the same reason, so only the first of them doubles the timeout.
             if timeout_s >= self._timeout.limit_s():
                 self._timeout.expired()
             why = f"its leader at {address} is slow or silent, and has not confirmed the read in {timeout_s:g} s"
@@ -213,7 +214,7 @@ class LeaderReader:
         try:
             outcome = await stub.Await(operation, timeout=timeout_s)
         finally:
-            # Otherwise the server keeps the operation.  If it has gone meanwhile, the outcome counts all the same.
+            # The server keeps the operation until told to forget it.  If that call fails, the outcome is still valid.
             with contextlib.suppress(grpc.aio.AioRpcError):
                 await stub.Forget(operation, timeout=timeout_s)
         if outcome.error:
@@ -229,7 +230,7 @@ class LeaderReader:
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """The id, the highest feature levels, the cluster and the classes that a node reports, as far as it does."""
+    """The id, highest feature levels, cluster and classes that a node reports; empty where it reports nothing."""
 
     id: str
     newest: Levels
@@ -253,7 +254,7 @@ async def ask_levels(channel: grpc.aio.Channel, timeout_s: float) -> Announcemen
 async def ask_snapshot_turn(
     links: PeerLinks, server: Server, request: SnapshotTurnRequest, timeout_s: float
 ) -> SnapshotTurnResponse | None:
-    """A voter's place in the queue for long snapshots; None if it is too old, or does not answer in time."""
+    """A voter's place in the queue for long snapshots; None if its version is too old, or it does not answer."""
     stub = PeerStub(links.to(server).urgent)
     try:
         response: SnapshotTurnResponse = await stub.SnapshotTurn(request, timeout=timeout_s)

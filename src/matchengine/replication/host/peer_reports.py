@@ -22,10 +22,11 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 DEBT_KEY: Final = "has_debt"
 #: The key for the configuration before ``latest_configuration``, while that may not be committed.
 PREVIOUS_KEY: Final = "previous_configuration"
-#: Enough for a distant voter's two rounds of questions.
+#: How long to wait for a new voter to learn its debt: enough for two rounds of questions from a distant site.
 _RECALL_S: Final = 2.0
 _POLL_S: Final = 0.005
-#: A server in ``latest_configuration``.  A call of its own would give the members of another moment than the log's end.
+#: Matches a server in ``latest_configuration``.  The members are parsed from the statistics because a separate call
+#: could return them as of a different moment than the last entry.
 _SERVER: Final = re.compile(r"\{Suffrage:(Voter|Nonvoter|Staging) ID:(.*?) Address:(\S*)\}", re.DOTALL)
 
 
@@ -39,7 +40,7 @@ async def ask_report(channel: grpc.aio.Channel, server: Server) -> PeerReport | 
 async def wait_until_recalled(channel: grpc.aio.Channel, server: Server, term: Term) -> None:
     """Wait a moment for a new voter to learn its debt, and with it ``term``; return at once if it does not run.
 
-    Until then it needs the other voters to answer, so the loss of one of three would stop the cluster.
+    Until then it cannot vote without hearing from the other voters, so losing one of three would stop the cluster.
     """
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_RECALL_S):
@@ -62,7 +63,7 @@ async def _ask_stats(channel: grpc.aio.Channel) -> PeerReport | None:
 
 def report_in(stats: Mapping[str, str]) -> PeerReport | None:
     """The report in a node's statistics; None if the node has stopped, because its figures may then be old."""
-    stats = dict(stats)  # a map of protobuf invents missing keys
+    stats = dict(stats)  # a protobuf map would return defaults for missing keys
     if stats.get("state") == "Shutdown":
         return None
     try:

@@ -1,7 +1,7 @@
-"""A digest by which a node sees that another node runs another version, whose checksums may rightly differ.
+"""A digest that tells whether another node runs a different version, whose checksums may legitimately differ.
 
-It covers only what decides how equal states and results are written.  The more it covered, the more wrong replicas
-would pass for another version.
+It covers only what determines how states and results are encoded.  The more it covered, the more often a diverged
+replica would be mistaken for a different version.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _DIGEST_BYTES: Final = 8
 
 
 def program_digest(machine: SessionMachine) -> bytes:
-    """Covers the newest feature levels, and for a :class:`matchengine.Machine` its types and the version of msgspec."""
+    """A digest of the newest feature levels and, for a :class:`matchengine.Machine`, its types and msgspec version."""
     parts: list[object] = [str(machine.newest_levels)]
     if machine.codec is not None:
         parts.append(msgspec.__version__)

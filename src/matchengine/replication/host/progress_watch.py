@@ -1,6 +1,6 @@
-"""Notices what is slow or stands still at this node, for its log, its status and its metrics.
+"""Detects slow disks, stalled commits and stalled followers, for a node's log, status and metrics.
 
-The watch reads only the backend's status, once a second.  So it works on both backends, and costs nothing for an entry.
+It only reads the backend's status once a second, so it works on both backends and adds no cost per entry.
 """
 
 from __future__ import annotations
@@ -50,24 +50,24 @@ class StalledFollower(NamedTuple):
 
     seconds: float
     missing_entries: int
-    #: The size of the appends in flight if a slow link may need that long for them, otherwise 0.
+    #: The bytes of the appends in flight, if a slow link could explain the delay; otherwise 0.
     sending_bytes: int
     gets_snapshot: bool
 
 
 class Stalls(NamedTuple):
-    """For how long things have stood still; accurate to a second."""
+    """How long each kind of progress has been stalled, accurate to a second."""
 
-    #: Since this node's applied index has changed, which is also long in an idle cluster.
+    #: The time since this node's applied index last changed.  It also grows in a healthy but idle cluster.
     apply_idle_s: float
     #: On the leader: for how long entries have waited while none was committed.
     commit_s: float
-    #: On a leader whose backend tells it: the followers that have stood still for ``STALL_S``.
+    #: On the leader: the followers that have been stalled for ``STALL_S``, if the backend reports their progress.
     followers: Mapping[ServerId, StalledFollower]
 
 
 class _Standstill:
-    """Measures for how long a position has stayed the same.  None stands for a position that need not move."""
+    """Measures how long a position has stayed the same.  A position of None means that no progress is expected."""
 
     def __init__(self) -> None:
         self._position: Hashable = None
@@ -94,7 +94,7 @@ class ProgressWatch:
         self._slow_disk = _Standstill()
         #: The commit index at each of the last polls, oldest first.
         self._commits: deque[Index] = deque([0], maxlen=STALL_S // _POLL_S + 1)
-        #: What the log has warned of, and not yet called off.
+        #: The warnings that have been logged, and whose cause has not ended yet.
         self._has_warned_of_disk = False
         self._has_warned_of_commits = False
         self._follower_warnings: dict[ServerId, str] = {}
@@ -105,7 +105,7 @@ class ProgressWatch:
         return self._commits[0]
 
     def stalls(self, status: EngineStatus) -> Stalls:
-        """What stands still, given the ``status`` of this moment."""
+        """The current stalls, given an up-to-date ``status``."""
         now_s = self._clock()
         awaits_commit = status.role is Role.LEADER and status.commit_index < status.last_index
         self._matches = {peer.id: self._matches.get(peer.id) or _Standstill() for peer in status.peers}
@@ -129,7 +129,7 @@ class ProgressWatch:
                 self.poll(await self._read_status())
 
     def poll(self, status: EngineStatus) -> None:
-        """Take note of ``status``, and log each trouble that has begun or ended."""
+        """Record ``status``, and log each problem that has begun or ended."""
         if status.is_shut_down:
             return
         self._commits.append(status.commit_index)
@@ -165,12 +165,12 @@ class ProgressWatch:
                 if peer.id in warned:
                     logger.info(_PROGRESS_RESUMED, {"peer": peer.id})
                 continue
-            # The attempts to reach a stuck follower must not make it look slow and stuck in turn.
+            # Once a follower is reported as stuck, retries must not make the warning alternate between slow and stuck.
             text = _NO_PROGRESS if warned.get(peer.id) == _NO_PROGRESS else _warning_of(follower)
             self._follower_warnings[peer.id] = text
             if text != warned.get(peer.id):
                 sizes = {"entries": follower.missing_entries, "bytes": follower.sending_bytes}
-                # Of a follower that it has never reached, a leader does not know what it lacks.
+                # A leader cannot know how many entries a follower lacks until it has reached that follower.
                 template = text if peer.is_match_known else _NO_ANSWER
                 logger.warning(template, {"peer": peer.id, "seconds": int(follower.seconds), **sizes})
 

@@ -1,4 +1,4 @@
-"""The public face of a node: one class with the members of its host, its group and its admission."""
+"""The public interface of a node: one class that exposes the methods of its host, group and admission control."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ AddServices: TypeAlias = Callable[["RaftNode", grpc.aio.Server], Sequence[str]]
 
 
 def _method(part: str, method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
-    """``method`` of the attribute ``part`` as a method of the node, with its signature and docstring."""
+    """A node method that forwards to ``method`` of the attribute ``part``, with the same signature and docstring."""
     bound = attrgetter(f"{part}.{method.__name__}")
 
     def call(node: Any, *arguments: Any, **options: Any) -> Any:
@@ -58,9 +58,9 @@ class RaftNode(compat.OldRaftNodeMembers):
     Call all methods from the event loop that called :meth:`start`.  A fatal error, such as a disk failure or an
     exception from the state machine, stops the node, and :meth:`wait_stopped` raises it.
 
-    Two options are for a node that is the only voter, as in a test.  ``clock()`` gives the time of its entries in
-    nanoseconds, in place of the machine's clock.  No read sees a state before the index ``read_floor()``, so that a
-    proposer can make several entries appear together.
+    Two options are for a node that is the only voter, as in a test.  ``clock()`` replaces the computer's clock for the
+    timestamps of entries, in nanoseconds.  Reads wait until the index ``read_floor()`` is applied, so that a proposer
+    can make several entries visible at once.
     """
 
     def __init__(
@@ -141,7 +141,7 @@ class RaftNode(compat.OldRaftNodeMembers):
         self.metrics.append(Metric(name, text, read, label))
 
     # --- pauses of the group, within the calling client's quota ----------------------------
-    # A client keeps its turn until the work has ended: otherwise short deadlines would get around the quota.
+    # A client keeps its turn until the work has ended.  Otherwise it could evade its quota with short deadlines.
 
     async def snapshot(self) -> Index:
         """Take a snapshot and return its index; raises NothingNewError if nothing was applied since the last one."""

@@ -41,7 +41,7 @@ class Recalling:
         self._logged: tuple[ServerId, ...] = ()
 
     def called_by(self, caller: Server) -> None:
-        """A peer has sent a Raft request."""
+        """Add a peer that has sent a Raft request to the servers to ask."""
         self._recall.called_by(caller)
         self._has_news.set()
 
@@ -52,12 +52,12 @@ class Recalling:
 
     @property
     def _must_ask(self) -> bool:
-        """A known debt is in the way only without a leader, whose entries would pay it."""
+        """Whether reports are needed.  A known debt matters only without a leader, whose entries would pay it off."""
         debt = self._node.backend.debt
         return debt == UNKNOWN_DEBT or (debt != NO_DEBT and not self._node.leader_id)
 
     async def keep_asking(self) -> None:
-        """Runs beside the node, until its debt has ended."""
+        """Ask for reports in the background, until the node has no debt."""
         if self._node.backend.debt == UNKNOWN_DEBT:
             try:
                 self._recall.founded((await self._node.status()).configuration)
@@ -90,7 +90,7 @@ class Recalling:
 
     async def _ask(self, server: Server) -> None:
         link = self._node.links.to(server)
-        # gRPC would wait for up to half a second before it connects again, and a peer that has just started with it.
+        # gRPC backs off for up to half a second before it reconnects, which would keep a newly started peer waiting.
         if link.urgent.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
             link.reconnect()
         report = await ask_report(link.urgent, server)

@@ -1,12 +1,13 @@
 """Compares this replica with the voters' replicas, logs differences, and stops a replica that a majority outvotes.
 
-Members exchange their recent checksums whenever they compare their clocks.  The checksum of the responses costs next to
-nothing at any size and under any load, but misses a difference that no response shows.  The state hash misses nothing,
-but pauses the machine and needs equal indexes.  So a node computes it by itself only for a small state, and while no
-entries arrive.
+Members exchange their recent checksums whenever they compare their clocks.  The checksum of the responses is cheap at
+any state size and load, but misses differences that never show in a response.  The state hash misses nothing, but it
+pauses the machine, and can only be compared at the same index.  So a node computes it automatically only if the state
+is small and no entries are arriving.
 
-Rules of this file.  A node stops only from library level 7 on, and only on the word of a majority of the voters that
-run its own version and have answered in the same round.  So the stop leaves a majority running.
+Rules of this file.  A node stops only from library level 7 on, and only if it is outvoted by a majority of all voters.
+Only voters that run the same version and have answered in the same round count towards that majority.  So a majority is
+still running after the node stops.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ _REMEDY: Final = (
 
 
 class ReplicaCheck:
-    """The checksums of ``group``; ``stop(error)`` stops it.  All methods run on its event loop."""
+    """Compares the replica of ``group``, which ``stop(error)`` stops.  All methods run on the group's event loop."""
 
     def __init__(self, group: LocalMember, measurements: Measurements, stop: Callable[[DivergedError], None]) -> None:
         self._group = group
@@ -98,8 +99,8 @@ class ReplicaCheck:
             if all(message.program == self._program for message in messages.values()):
                 witnesses[member] = theirs
         if self._obeys_majority and (verdict := outvoted(own, witnesses, voter_count)):
-            # The mark comes first, because a node that stops gives up its directory.  A leader does not hand over its
-            # place: to bring the successor up to date, it might send its own state.
+            # Write the mark first, because a stopping node releases its directory.  A leader does not transfer
+            # leadership, because it might send its wrong state to bring the successor up to date.
             self._stop(mark_diverged(self._group.config, self._described(verdict)))
 
     def _log_differences(self, member: ServerId, own: Checksums, theirs: Checksums) -> None:
@@ -122,12 +123,12 @@ class ReplicaCheck:
     # --- hashing ---------------------------------------------------------------------------
 
     def note_state_hash(self, index: Index, digest: bytes) -> None:
-        """Compare this hash of the state at ``index`` from now on; it is empty if the machine has none."""
+        """Record the state's hash at ``index`` for later comparisons; ``digest`` is empty if the machine has none."""
         if digest:
             keep_recent(self._measurements.state_hashes, index, digest)
 
     async def keep_hashing(self) -> None:
-        """Runs beside the node, until cancelled."""
+        """Hash a small state whenever the node has become idle, until cancelled."""
         group = self._group
         tried_at = 0
         while True:

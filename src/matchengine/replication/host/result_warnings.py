@@ -1,4 +1,4 @@
-"""Warns of the result types of a ``Machine`` that have a class which msgspec cannot encode."""
+"""Warns if a result type of a ``Machine`` contains a class that msgspec cannot encode."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ logger = logging.getLogger(__name__)
 
 
 def warn_of_results(node: ServerId, machine: StateMachine) -> None:
-    """The program may never produce such a result, so its node starts."""
+    """Log a warning for each such type.  The node still starts, because the program may never return that result."""
     if isinstance(machine, SessionMachine) and machine.codec is not None:
         for fault in machine.codec.result_faults():
             logger.warning("node %(node)s: %(fault)s", {"node": node, "fault": fault})

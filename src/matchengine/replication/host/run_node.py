@@ -1,7 +1,7 @@
 """Runs a node as the main task of a process, and tunes that process for it.
 
-Rules of this file.  Whatever a node changes in its interpreter or process is changed here.  A node that is only
-started, as a part of a user's program, changes nothing.
+Rules of this file.  All changes that a node makes to its interpreter or process are made here.  A node that is embedded
+in a user's program, and started without :func:`run_node`, changes nothing.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-#: After this time a thread can get the interpreter lock from another one.  The default of 5 ms would delay each
-#: completed disk write of a busy node.
+#: How long a thread waits before it forces another to release the interpreter lock.  On a busy node, the default of 5
+#: ms would delay the completion of every disk write.
 _SWITCH_INTERVAL_S: Final = 0.0005
 _GC_THRESHOLDS: Final = (20_000, 5, 2000)
 
 
 async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> None:
-    """Start ``node`` and serve until SIGTERM or Ctrl-C; raises the error that kept or stopped it from serving.
+    """Start ``node`` and serve until SIGTERM or Ctrl-C; raises any error that prevents the start or stops the node.
 
     SIGHUP calls ``reload``, if there is one.
     """
@@ -58,14 +58,14 @@ async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> 
 
 
 def tune_interpreter() -> None:
-    """Switch between threads often, and log it at level DEBUG if a response finds its caller gone."""
+    """Switch threads more often, and log at DEBUG instead of ERROR when a response's caller has disconnected."""
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     logging.getLogger("grpc._cython.cygrpc").addFilter(_without_lost_answers)
 
 
 def _without_lost_answers(record: logging.LogRecord) -> bool:
     error = record.exc_info[1] if record.exc_info else None
-    if type(error).__name__ != "ExecuteBatchError":  # its class is in a compiled module of gRPC without types
+    if type(error).__name__ != "ExecuteBatchError":  # the class is in a compiled gRPC module that has no type stubs
         return True
     # The client cancelled the call, or its deadline passed, while the response was being sent.  gRPC logs an error
     # unless it has noticed the end of the call before.
@@ -84,7 +84,7 @@ def calm_the_collector() -> None:
 
 
 # --- service manager -----------------------------------------------------------------------
-# Tells systemd how the start of this process goes (``sd_notify``).
+# Tells systemd when this process is ready, and when it is stopping (``sd_notify``).
 
 READY: Final = "READY=1"
 STOPPING: Final = "STOPPING=1"

@@ -11,13 +11,14 @@ from matchengine.replication.machines.sizes import estimate_values, is_small
 from matchengine.replication.replica.snapshot_policy import LONG_PAUSE_S
 from matchengine.replication.sessions import SessionMachine
 
-#: About the time to write, read back and compare one value.  Strings take half as long, and dataclasses twice.
+#: The approximate time to write, read back and compare one value.  Strings take half as long, dataclasses twice as
+#: long.
 _PER_VALUE_S: Final = 1e-6
 
 
 def expected_pause_s(machine: StateMachine, measurements: Measurements) -> float:
-    """The pause in seconds; 0 for a machine whose snapshots are never worth a change of the leader."""
-    # Without sessions, no client can repeat its commands at a new leader.  The exchange pauses only to copy memory.
+    """The expected pause in seconds; 0 for a machine whose snapshots never justify a change of leader."""
+    # Without sessions, clients cannot safely retry at a new leader.  The exchange pauses only to copy memory.
     if not isinstance(machine, SessionMachine) or isinstance(machine.inner, Copying):
         return 0.0
     pause_s = measurements.snapshot_pause_ns / 1e9

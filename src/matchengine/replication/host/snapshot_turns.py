@@ -1,12 +1,12 @@
-"""Lets the voters take long snapshots one after the other, and never as the leader.
+"""Makes the voters take long snapshots one at a time, and not while they lead.
 
-A node applies nothing during a snapshot, and answers its peers late, because the snapshot holds the interpreter lock.
-The cluster does not notice that in one follower.
+During a snapshot, a node applies nothing and answers its peers late, because the snapshot holds the interpreter lock.
+As long as this affects only one follower at a time, the cluster is not slowed down.
 
-Rules of this file.  A voter claims the turn before it asks the others for the last time, so two voters that reach each
-other never both get it.  It then announces the turn, so that its silence is not taken for a failure.  Every wait has a
-bound, after which the snapshot is taken anyway: only latency depends on the turns.  A bound grows with the
-round trips that its step needs, so a distant voter does not look like a slow one.
+Rules of this file.  A voter claims the turn before its final check with the others, so two voters that can reach each
+other never both get the turn.  It then announces the turn, so that its silence is not mistaken for a failure.  Every
+wait has a timeout, after which the snapshot is taken anyway: only latency depends on the turns.  Each timeout grows
+with the round trips that its step needs, so that a distant voter does not look like a slow one.
 """
 
 from __future__ import annotations
@@ -33,13 +33,14 @@ from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, SnapshotTurnResponse
 
 logger = logging.getLogger(__name__)
 
-#: Asks a voter with a timeout in seconds; None if the voter is silent, or too old to take turns.
+#: Asks a voter with a timeout in seconds; returns None if it does not answer, or its version has no turns.
 AskVoter: TypeAlias = Callable[[Server, SnapshotTurnRequest, float], Awaitable[SnapshotTurnResponse | None]]
 
 _POLL_S: Final = 0.25
 #: The timeout for one step of a turn is twice the expected pause, and at least this long.
 _MIN_STEP_S: Final = 5.0
-#: One for handing over, one for catching up, and the rest for the snapshot, which takes longer on a busy computer.
+#: A turn's length in steps: one to hand over, one to catch up, and the rest for the snapshot, which takes longer on a
+#: busy computer.
 _STEPS_PER_TURN: Final = 6
 #: A former leader stays responsive for this time, so that it can redirect its clients.
 _REDIRECT_S: Final = 0.5
@@ -50,7 +51,7 @@ _ROUND_TRIPS_PER_STEP: Final = 24
 
 
 class SnapshottingMember(LocalMember, Protocol):
-    """What the turns need of their :class:`~host.group.Group`."""
+    """What :class:`SnapshotTurns` needs from its :class:`~host.group.Group`."""
 
     def now_ns(self) -> int:
         """The stamp for an entry; 0 while the node's clock is not confirmed."""
@@ -93,9 +94,9 @@ class SnapshotTurns:
         self._due_index: Index = 0
         self._has_claimed = False
         self._step_s = _MIN_STEP_S
-        #: Replaces the default policy from a turn until the next snapshot is due.
+        #: After a turn, replaces the default policy so that the next long snapshot is postponed.
         self._stretched: SnapshotPolicy | None = None
-        #: The voter that has announced its turn last, and when that turn ends by the monotonic clock.
+        #: The voter that last announced a turn, and when that turn ends on the monotonic clock.
         self._announced_address = ""
         self._announced_until_s = 0.0
 
@@ -138,7 +139,7 @@ class SnapshotTurns:
         )
 
     async def keep_taking(self) -> None:
-        """Runs beside the node, until cancelled."""
+        """Take a turn whenever a long snapshot is due, until cancelled."""
         while await self._is_due.wait():
             self._is_due.clear()
             with suppress(MatchEngineError):  # the backend is too busy for a status, and the snapshot stays due
@@ -181,7 +182,7 @@ class SnapshotTurns:
 
     async def _claim(self, others: _OtherVoters) -> None:
         while True:
-            # Only the first in the queue claims, or the claims of those who wait would block each other.
+            # Only the first voter in the queue claims the turn.  Otherwise the waiting voters would block each other.
             self._has_claimed = await self._is_next(others)
             if self._has_claimed and await self._is_next(others):
                 return
@@ -205,12 +206,12 @@ class SnapshotTurns:
         patience_ends_s = loop.time() + self._step_s / 2
         while node.is_leader and (responses := await others.ask(SnapshotTurnRequest(needs_successor=True))):
             ready = {server.id: each.snapshot_index for server, each in responses.items() if each.can_lead}
-            # The lead would stay at a distant site, so a near voter that is not ready gets time to catch up.
+            # Leadership would stay at a distant site once it moved there, so a nearby voter gets time to catch up.
             is_patient = loop.time() < patience_ends_s
             considered = [server.id for server in responses] if is_patient else list(ready)
             candidates = [voter for voter in self._nearest(considered) if voter in ready]
             if candidates:
-                # The voter with the newest snapshot can lead longest.
+                # The voter with the newest snapshot can lead longest before it needs a turn itself.
                 successor = max(candidates, key=ready.__getitem__)
                 fields = {"node": node.config.id, "successor": successor}
                 logger.info("node %(node)s hands over to %(successor)s before a long snapshot", fields)
@@ -219,7 +220,7 @@ class SnapshotTurns:
             await asyncio.sleep(_REDIRECT_S)
 
     def _nearest(self, voters: Collection[ServerId]) -> list[ServerId]:
-        """Those of ``voters`` that are about as near as the nearest.  One without a known round trip comes last."""
+        """The ``voters`` that are about as near as the nearest one.  An unknown round trip counts as infinite."""
         known = self._node.round_trips_s
         round_trips_s = {voter: known.get(voter, math.inf) for voter in voters}
         shortest_s = min(round_trips_s.values(), default=math.inf)
@@ -238,7 +239,7 @@ class SnapshotTurns:
             await asyncio.sleep(_POLL_S)
 
     async def _is_caught_up(self) -> bool:
-        """Whether this node applies all committed entries sooner than an election would take, apart from travel."""
+        """Whether this node can apply all committed entries within an election timeout, plus network round trips."""
         election_s = self._node.config.timing.election_timeout_ms / 1000
         travel_s = _ROUND_TRIPS_PER_READ * self._longest_round_trip_s
         try:

@@ -1,9 +1,9 @@
-"""Tries a snapshot of a ``Machine`` after a node's first commands, and warns if none can hold the state.
+"""Takes trial snapshots of a ``Machine`` after a node's first commands, and warns if its state cannot be stored.
 
-The first real snapshot comes after thousands of commands, when the program has been deployed.
+The first real snapshot is taken only after thousands of commands, by which time the program may be in production.
 
-Rules of this file.  A trial stores nothing and stops nothing.  Commands wait for it, so the trials end for good when
-the state is no longer small, or when they have used up their time.
+Rules of this file.  A trial stores nothing, and never stops the node.  Commands wait during a trial, so the trials end
+for good once the state is no longer small, or their time budget is used up.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ from matchengine.replication.sessions import SessionMachine
 
 logger = logging.getLogger(__name__)
 
-#: From a new entry to its trial.  Each pause is twice the last, so a few trials cover the first minutes of use.
+#: The delays from a new entry to its trial.  Each is twice the last, so a few trials cover the first minutes of use.
 _PAUSES_S: Final = tuple(0.25 * 2**number for number in range(11))
-#: Of the processor, for all trials together.  A ``__post_init__`` or a constant table may be costly in a small state.
+#: The CPU time budget for all trials together.  Even a small state can be slow to snapshot, because of a
+#: ``__post_init__`` or a constant table.
 _MAX_TIME_S: Final = 0.5
 
 
@@ -44,7 +45,7 @@ class StateTrial:
         codec_of(type(machine)).class_state.accept_settings()
 
     async def keep_trying(self) -> None:
-        """Runs beside the node, until the trials end or it is cancelled."""
+        """Run the trials in the background, until they end or the task is cancelled."""
         for pause_s in _PAUSES_S:
             with suppress(MatchEngineError):  # the node is restoring a snapshot, or stopping
                 await self._group.wait_beyond(self._tried_index)
@@ -56,7 +57,7 @@ class StateTrial:
         self._has_ended = True
 
     async def try_after_stop(self) -> None:
-        """Try the last state, because a first program may end sooner than any pause."""
+        """Try the final state, because a short-lived program may end before its first trial."""
         if not self._has_ended and self._group.applied > self._tried_index:
             await asyncio.to_thread(self._group.context.run, self._try)
 
@@ -73,7 +74,7 @@ class StateTrial:
         self._has_ended = not has_passed or self._spent_s > _MAX_TIME_S
 
     def _takes_snapshot(self) -> bool:
-        ALL_READ_REPAIRS.set(self._sessions.levels.library >= SNAPSHOT_REPAIRS)  # ends with the context of this call
+        ALL_READ_REPAIRS.set(self._sessions.levels.library >= SNAPSHOT_REPAIRS)  # reset when this call's context ends
         try:
             self._machine.snapshot()
         except UnstorableStateError as error:
@@ -87,7 +88,7 @@ class StateTrial:
 
 
 def state_trial_of(group: Group) -> StateTrial | None:
-    """None unless the library makes the snapshots: a program's own method may cost or do anything."""
+    """The trials for ``group``; None if the program has its own snapshot method, which may be slow or have effects."""
     sessions = group.machine
     if not isinstance(sessions, SessionMachine) or not isinstance(sessions.inner, Machine):
         return None

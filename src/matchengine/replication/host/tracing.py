@@ -1,6 +1,6 @@
 """Follows one entry from its proposal until it is executed.
 
-The node's status is read again and again meanwhile, so that no measurement is in the way of other entries.
+It polls the node's status instead of instrumenting the write path, so that other entries pay nothing for tracing.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from matchengine.replication.raft.types import Index
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
 
-#: How long followers may take after the entry was executed.
+#: How long to wait for the followers' acknowledgements after the entry was executed.
 _FOLLOWERS_S: Final = 1.0
-#: Most entries are executed within this many looks, which follow each other without a pause.
+#: The first this many polls have no delay between them.  Most entries are executed by then.
 _QUICK_LOOKS: Final = 200
 _PAUSE_S: Final = 0.001
 
 
 class EntryTrace(msgspec.Struct, frozen=True):
-    """When the entry ``index`` got where, in seconds since it was proposed.
+    """When the entry ``index`` reached each stage, in seconds since it was proposed.
 
-    ``durable_s`` is for the leader's disk, and ``acknowledged_s`` has the followers by id.  The backend ``hashicorp``
-    knows neither.
+    ``durable_s`` is when it was on the leader's disk, and ``acknowledged_s`` is when each follower acknowledged it, by
+    id.  The ``hashicorp`` backend reports neither.
     """
 
     index: Index
@@ -42,7 +42,7 @@ class EntryTrace(msgspec.Struct, frozen=True):
 
 
 async def trace_entry(node: RaftNode) -> EntryTrace:
-    """Replicate an entry without effect and follow it; the errors are those of :meth:`RaftNode.barrier`."""
+    """Replicate a no-op entry and trace it; raises the same errors as :meth:`RaftNode.barrier`."""
     looks: list[tuple[float, EngineStatus]] = []
     begun = perf_counter()
     entry = asyncio.ensure_future(node.barrier())
