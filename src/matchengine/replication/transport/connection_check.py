@@ -77,6 +77,8 @@ class ConnectionCheck:
         self._is_closed = True
         if self._task is not None and self._task.cancel():
             await asyncio.wait([self._task])
+        # The traceback of the cancelled task refers to its probe, whose call would keep the connection open.
+        self._task = None
 
     async def _run(self) -> None:
         rest_s = _MIN_REST_S

@@ -174,8 +174,13 @@ async def _statuses_at(
             loop.call_later(_OTHERS_S, enough.set)
 
     asking = [loop.create_task(ask(address)) for address in silent]
+    for task in asking:
+        task.add_done_callback(lambda ended: enough.set() if ended.cancelled() else None)
     try:
         await enough.wait()
+        # Closing the client cancels its calls, and the caller's read must end with them.
+        if any(task.cancelled() for task in asking):
+            raise asyncio.CancelledError
     finally:
         for task in asking:
             task.cancel()
