@@ -531,6 +531,22 @@ async def test_a_call_that_has_timed_out_twice_gets_four_times_as_long(world, mo
     assert [round(limit_s, -2) for limit_s in limits_s] == [100, 200, 400]
 
 
+async def test_a_write_of_a_snapshot_has_time_for_a_whole_window_on_a_slow_link(world, monkeypatch):
+    """A write of one small chunk can block until all that gRPC has buffered before it is delivered."""
+    allowed_bytes = []
+
+    class ExpiredTimeout(outbound.LinkTimeout):
+        def limit_s(self, size_bytes=0):
+            allowed_bytes.append(size_bytes)
+            return 0
+
+    monkeypatch.setattr(outbound, "LinkTimeout", ExpiredTimeout)
+    async with world() as w:
+        w.outgoing[7] = (1, [b"x"])
+        assert await w.send(await w.serve(Script()), offer(1)) == "unanswered"
+    assert min(allowed_bytes) >= grpc_endpoints.WINDOW_BYTES
+
+
 async def test_a_snapshot_that_is_restored_too_slowly_succeeds_at_a_later_attempt(world, monkeypatch):
     monkeypatch.setattr(outbound, "_ANSWER_S", 0.02)
     monkeypatch.setattr(outbound, "WINDOW_BYTES", 0)

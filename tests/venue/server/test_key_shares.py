@@ -266,6 +266,14 @@ async def test_an_operator_can_click_at_a_gateway_that_has_used_its_share(venue,
         assert not here.node.machine.forgotten_ns
 
 
+async def test_a_batch_that_the_node_refuses_at_once_frees_its_room(venue):
+    async with venue() as here:
+        refusing = AsyncMock(side_effect=BusyError("leadership transfer in progress"))
+        with pytest.raises(BusyError, match="leadership transfer"):
+            await id_admission.IdAdmission(here.node).propose([b"name"], refusing)
+        assert not here.node.id_shares._reserved_bytes
+
+
 async def test_a_batch_that_fails_after_its_caller_has_hung_up_frees_its_room_and_logs_nothing(venue):
     async with venue() as here:
         proposal = asyncio.get_running_loop().create_future()
