@@ -191,7 +191,8 @@ async def _release_core_calls(calls: Sequence[_Call]) -> None:
     each object gets a stand-in: a core call of another channel, which never dials because the call never starts.
     """
     async with guarded(lambda: plain_insecure_channel("127.0.0.1:0")) as unconnected:
-        stand_in = unconnected.unary_unary("/")(b"")
+        method: Any = unconnected.unary_unary("/")
+        stand_in = method(b"")
         stand_in.cancel()
         for call in calls:
             call.cancel()
