@@ -40,21 +40,21 @@ class BlockingClient(Generic[X]):
 
     For a blocking version of your own client, derive a class and make its methods with :meth:`calling` and
     :meth:`iterating`.  The ``client`` must work with ``async with``, and must not be open yet.  It is entered by
-    :meth:`open` or by the first call, and again by the next one if that has failed.
+    :meth:`open` or by the first call; after a failure, the next call tries again.
     """
 
-    #: Whether the calls of ``client`` connect it themselves, which they do within their own timeout.
+    #: Whether ``client`` connects by itself at its first call, within that call's timeout.
     _connects_itself: ClassVar[bool] = False
 
     def __init__(self, client: X) -> None:
         self._client = client
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
-        #: Held while work is given to the loop, which runs no work any more once it has begun to end.
+        #: Held while work is handed to the loop, because work that arrives once the loop is ending would never run.
         self._giving = threading.Lock()
-        #: The client whose thread does the work: another one for a reader that shares its connections.
+        #: The client whose thread does the work.  A reader that shares another client's connections uses that client.
         self._owner: BlockingClient[Any] = self
-        #: The process in which it was opened.  A forked child has the client, but not its thread.
+        #: The id of the process that opened the client.  A forked child has the client, but not its thread.
         self._process = 0
         self._entering = Opening(self._enter)
         #: How many threads are inside :meth:`open`.
@@ -113,7 +113,7 @@ class BlockingClient(Generic[X]):
         await self._client.__aenter__()
 
     async def _open(self) -> None:
-        # Not a shared attempt for a client that connects itself: each thread has its own timeout then.
+        # If the client connects by itself, threads do not share one attempt, so that each has its own timeout.
         if self._connects_itself:
             await self._enter()
             self._entering.has_succeeded = True
@@ -125,7 +125,7 @@ class BlockingClient(Generic[X]):
             await self._client.__aexit__(None, None, None)
 
     def close(self) -> None:
-        """Close the session and the connections, and stop the thread.  A forked child leaves its parent's.
+        """Close the session and the connections, and stop the thread.  In a forked child, leave the parent's open.
 
         Later calls raise RefusedError, and so does :meth:`open` if the client has been open.
 
@@ -134,7 +134,7 @@ class BlockingClient(Generic[X]):
         self._is_closed = True
         if self._is_inherited() or sys.is_finalizing():
             return
-        # With the lock, it waits for a thread that a first call is starting.
+        # Taking the lock waits for a first call that is just starting the client's thread.
         with self._giving if self._may_wait() else nullcontext():
             loop = self._loop
         if loop is None:
@@ -156,7 +156,7 @@ class BlockingClient(Generic[X]):
             await self._leave()
         finally:
             loop = asyncio.get_running_loop()
-            with self._giving:  # after any work that another thread is giving, so that this is cancelled too
+            with self._giving:  # wait for work that another thread is handing over, so that it is cancelled too
                 ended = interruptible.run_on(loop, _cancel_others())
             ended.add_done_callback(lambda _: loop.stop())
 
@@ -250,7 +250,7 @@ class BlockingClient(Generic[X]):
         return self._loop
 
     def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
-        """The elements, each of which is waited for when it is asked for."""
+        """Yield the ``elements``, fetching each on the client's thread only when the caller asks for it."""
         step: asyncio.Task[Any] | None = None
 
         async def advance() -> list[T]:
@@ -259,8 +259,8 @@ class BlockingClient(Generic[X]):
             return await _next(elements)
 
         async def end() -> None:
-            if step is not None and not step.done():  # after Ctrl-C; what still runs cannot be closed
-                if not step.cancelling():  # a second time would end its cleaning up
+            if step is not None and not step.done():  # after Ctrl-C; a running generator cannot be closed
+                if not step.cancelling():  # a second cancellation would interrupt its cleanup
                     step.cancel()
                 await asyncio.wait([step])
             await elements.aclose()
@@ -298,7 +298,7 @@ def _run_loop(made: Future[asyncio.AbstractEventLoop]) -> None:
 
 
 async def _next(elements: AsyncGenerator[T]) -> list[T]:
-    """The next element in a list, which is empty at the end: no future can carry the end of an iteration."""
+    """The next element in a list, which is empty at the end: a future should not carry StopAsyncIteration."""
     try:
         return [await anext(elements)]
     except StopAsyncIteration:
@@ -306,7 +306,7 @@ async def _next(elements: AsyncGenerator[T]) -> list[T]:
 
 
 async def _cancel_others() -> None:
-    """End what is left on the loop, so that closing it leaves nothing half done."""
+    """Cancel the loop's remaining tasks and generators, so that closing it leaves nothing half done."""
     others = asyncio.all_tasks() - {asyncio.current_task()}
     for task in others:
         task.cancel()

@@ -15,7 +15,7 @@ T_contra = TypeVar("T_contra", contravariant=True)
 
 #: After this many seconds without an answer, a client looks for another node.  Also the time limit of a probe.
 ATTEMPT_S: Final = 1.0
-#: A query waits so long before it probes its node, and so long for that probe.
+#: How long a query waits before it probes its node; also the timeout of that probe.
 PROBE_S: Final = ATTEMPT_S / 2
 
 
@@ -48,8 +48,8 @@ class SliceBounds(NamedTuple):
 class CallFailure(NamedTuple):
     """A call or a stream that failed.
 
-    ``may_retry`` if the cause is temporary, not the request.  ``hint`` is the leader's address, if the node sent it.
-    ``is_refusal`` if the node has said that it executed nothing; otherwise the command may be in the log.
+    ``may_retry`` is true if the cause is temporary.  ``hint`` is the leader's address, if the node sent it.
+    ``is_refusal`` is true if the node has said that it executed nothing; otherwise the command may be in the log.
     """
 
     text: str
@@ -106,11 +106,11 @@ class SessionOwner(Protocol[T_contra]):
         ...
 
     def sliced(self, ticket: T_contra, response: Any, known: int) -> None:
-        """Take a slice of an answer, but not the last; its first ``known`` units are repeated."""
+        """Take a slice of an answer other than the last; its first ``known`` units were already delivered."""
         ...
 
     def answered(self, ticket: T_contra, response: Any, known: int) -> None:
-        """Take an answer or its last slice; the first ``known`` units are repeated."""
+        """Take an answer or its last slice; its first ``known`` units were already delivered."""
         ...
 
     def session_opened(self) -> None:

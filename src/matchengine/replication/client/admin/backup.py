@@ -28,7 +28,7 @@ async def fetch_backup(admin: Admin, addresses: Sequence[str], file: BinaryIO) -
 
 
 async def _begin(admin: Admin, sources: Sequence[str]) -> tuple[bytes, AsyncIterator[bytes]]:
-    """The first part and the others, from the first node that sends any; raises the error of the last node."""
+    """The first part and an iterator over the rest, from the first source that works; raises the last one's error."""
     for source in sources[:-1]:
         parts = _parts(admin, source)
         # A follower that has lost the leader refuses, and so does a node that is making another backup.
@@ -48,7 +48,7 @@ async def _parts(admin: Admin, source: str) -> AsyncIterator[bytes]:
 
 
 async def backup_sources(admin: Admin, addresses: Sequence[str]) -> list[str]:
-    """An address of each member that answers: followers first, and of those the one that has applied the most."""
+    """An address of each member that answers: followers first, beginning with the most up to date."""
     members = await known_members(admin, addresses)
     # The given addresses come first: through a tunnel or a published port, the announced ones lead elsewhere.
     everyone = [*dict.fromkeys((*addresses, *members))]

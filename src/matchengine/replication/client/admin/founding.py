@@ -1,7 +1,7 @@
 """Founds the cluster of nodes that were started with ``--join``.
 
-Rules of this file.  A cluster is founded only if every node of the list says that it has no data: one that is silent
-may have the cluster.  The founder is always the same one of the list, so two callers cannot found two clusters.
+Rules of this file.  A cluster is founded only if every node of the list says that it has no data: a silent node may
+already be in a cluster.  The founder is always the first of the sorted list, so two callers cannot found two clusters.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _PAUSE_S: Final = 0.2
 
 
 class Founding:
-    """Begins with the nodes at ``addresses``; ``on_progress`` gets what it waits for."""
+    """Founds a cluster, starting from the nodes at ``addresses``; ``on_progress`` is told what it is waiting for."""
 
     def __init__(self, addresses: Sequence[str], channels: Channels, on_progress: Callable[[str], object]) -> None:
         self._addresses = sorted(addresses)
@@ -33,7 +33,7 @@ class Founding:
         self._obstacle = ""
 
     async def run(self, timeout_s: float) -> bool:
-        """Returns when all nodes of the list vote; False at once if there is a cluster already."""
+        """Found the cluster, and return True once all listed nodes are voters; False if a cluster exists already."""
         try:
             async with asyncio.timeout(timeout_s):
                 if not await self._until_all_wait():
@@ -72,7 +72,7 @@ class Founding:
             )
 
     async def _list_of(self, address: str) -> list[str]:
-        """The list of the node that waits there; empty if none does."""
+        """The sorted ``--join`` list of the node at ``address``; empty if no node is waiting there."""
         try:
             waiting = await FoundingStub(self._channels.get(address)).Waiting(WaitingRequest(), timeout=ATTEMPT_S)
         except grpc.aio.AioRpcError as error:

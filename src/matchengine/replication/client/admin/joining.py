@@ -1,7 +1,7 @@
-"""Makes a node a member: it joins without a vote, and a voter gets one when it has caught up.
+"""Makes a node a member: it joins as a non-voter, and a future voter is promoted once it has caught up.
 
-A voter that has an empty log counts for the majority and cannot help to form it.  With one of three nodes down, nothing
-would be committed until a fourth one has caught up.
+A voter with an empty log raises the size of a majority, but cannot help to form one.  With one of three nodes down,
+nothing would be committed until a fourth one has caught up.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from matchengine.replication.client.admin.member_status import go_duration_ms
 from matchengine.replication.client.admin.operations import Admin
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
-#: A node is given up if no leader has reached it for so long.  A snapshot may take longer: heartbeats go on beside it.
+#: Joining fails if no leader has reached the node for this long.  A snapshot may take longer, as heartbeats continue.
 TIMEOUT_S: Final = 15.0
-#: In each round the node has to reach the last committed entry of its start.  After a short one it misses only what was
-#: committed in that time.
+#: In each round, the node must apply all that was committed when the round began.  After a round shorter than this, it
+#: counts as caught up, because it lacks only what was committed meanwhile.
 SHORT_ROUND_S: Final = 1.0
-#: So many rounds in a row may be no shorter than an earlier one.  More would not help (thesis, section 4.2.1).
+#: The maximum number of rounds in a row without a new shortest one.  More would not help (thesis, section 4.2.1).
 MAX_ROUNDS: Final = 10
 #: The best of the last few rounds counts, because a lost packet lengthens a single one.
 _LAST_ROUNDS: Final = 3
@@ -53,16 +53,16 @@ class Joining:
         self._members: dict[str, GetConfigurationResponse.Server] = {}
 
     async def join(self, *, is_voter: bool = True) -> int:
-        """Returns when the node has caught up, with the index of the configuration that gives it its suffrage.
+        """Add the node and wait until it has caught up; returns the index of the configuration with its suffrage.
 
-        If it does not get that far, or this call is cancelled, a node that was not a member is removed again.  Raises
-        RefusedError with the reason.
+        If the node does not catch up, or this call is cancelled, a node that was not a member is removed again.
+        Raises RefusedError with the reason.
         """
         self._members = {server.id: server for server in (await self._admin.configuration(self._leader)).servers}
         known = self._members.get(self._id)
         if not is_voter and known is not None and known.suffrage == _VOTER:
             raise RefusedError(f"{self._id} is a voter; `raftadmin ADDRESS demote_voter {self._id} 0` takes its vote")
-        # Whether it may be a member only because of this call.
+        # Whether this call may have made the node a member, and so must remove it after a failure.
         is_added = known is None
         try:
             if known is None or known.suffrage != _VOTER:
@@ -92,7 +92,7 @@ class Joining:
             if round_s < shortest_s:
                 shortest_s = round_s
                 rounds_since.clear()
-        # Behind a long or lossy link, no round is short.  But unlike those of a slow node, the rounds do not grow.
+        # Over a long or lossy link, no round is short.  But the rounds do not grow, as they do for a slow node.
         keeps_pace = min(rounds_since[-_LAST_ROUNDS:]) < shortest_s + SHORT_ROUND_S
         if not keeps_pace:
             raise RefusedError(f"{self._id} does not catch up: it executes entries more slowly than clients add them")
@@ -119,10 +119,10 @@ class Joining:
         return f"{self._id} hears nothing from the leader at {self._leader}, which has to reach it at {self._address}"
 
     async def _committed(self) -> int:
-        """The last committed entry; finds the new leader if there was an election."""
+        """The leader's commit index; finds the new leader if there was an election."""
         deadline = self._clock() + TIMEOUT_S
         while self._clock() < deadline:
-            # The leader may run at another address than the members know.
+            # We may reach the leader at an address that is not in the configuration.
             addresses = list({self._leader, *(server.address for server in self._members.values())})
             found = await asyncio.gather(*map(self._stats, addresses))
             leading = [
@@ -137,7 +137,7 @@ class Joining:
         raise MatchEngineError(f"the cluster has had no leader for {TIMEOUT_S:.0f} s")
 
     async def _has_node(self, leader: str) -> bool:
-        """Whether the new node is one of this leader's members, which the leader of another cluster would deny."""
+        """Whether this leader lists the new node as a member.  The leader of another cluster would not."""
         try:
             servers = (await self._admin.configuration(leader)).servers
         except grpc.aio.AioRpcError:
@@ -160,7 +160,7 @@ class Joining:
             self._on_progress(f"{self._id} was removed again")
 
     def _report(self, line: str) -> None:
-        """Report a new line, but not more than one in a second."""
+        """Report a new line, but at most one per second."""
         before, at = self._reported
         if line != before and self._clock() - at >= _PROGRESS_EVERY_S:
             self._reported = (line, self._clock())

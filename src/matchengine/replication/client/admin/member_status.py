@@ -1,4 +1,4 @@
-"""The status of all nodes of a cluster, also on HashiCorp Raft, and whether their states agree."""
+"""The status of all nodes of a cluster, including HashiCorp Raft's, and whether their states agree."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ T = TypeVar("T")
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
 _PAUSE_S: Final = 0.1
-#: Longer, because a doubt may last, and each round stops the nodes for their hashes.
+#: The longer pause while nodes contradict each other.  That may last, and each round pauses the nodes for hashing.
 _DOUBT_PAUSE_S: Final = 0.5
 #: A node that has not heard from a leader for this long does not follow one.
 LONG_SILENCE_MS: Final = 2_000
@@ -88,7 +88,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     round_trip_ms: float | None = None
     #: For how long the node has applied nothing although it is behind; 0 if that is less than ``STALL_S``.
     apply_stall_ms: int = 0
-    #: What the leader is sending to the node meanwhile, if a slow link would need that long for it.
+    #: What the leader is sending during that stall, if the transfer could take that long on a slow link.
     gets_snapshot: bool = False
     gets_entry_bytes: int = 0
     #: The ids of the voters that a node which started without data waits for, before it helps to elect a leader.
@@ -98,7 +98,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
 
     @property
     def answers(self) -> bool:
-        """Whether the node answered at all; one of another cluster does not count."""
+        """Whether the node answered at all; a node of another cluster does not count."""
         return self.role not in (MemberRole.NO_ANSWER, MemberRole.OTHER_CLUSTER)
 
     @property
@@ -119,7 +119,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """The ids in the configuration of one node.  Addresses are left out, because they decide no majority."""
+    """The ids in the configuration of one node.  Addresses are left out, because majorities do not depend on them."""
 
     voters: frozenset[str]
     nonvoters: frozenset[str] = frozenset()
@@ -135,7 +135,7 @@ class ClusterStatus:
 
     def __init__(self) -> None:
         self.nodes: list[MemberStatus] = []
-        #: By address: what each node that belongs to a cluster takes for its members.
+        #: By address: the members according to each node that belongs to a cluster.
         self.memberships: dict[str, Membership] = {}
         #: By address: the identities that the node's cluster had before its recoveries.
         self.predecessors: dict[str, Sequence[str]] = {}
@@ -156,7 +156,7 @@ class ClusterStatus:
     def note_leader_end(self, index: int) -> None:
         """Take note of the leader's last index, which was read after the statuses and memberships of this round."""
         self.leader_end = index
-        # The first index stays, because under load a follower is always a little behind the latest.
+        # Keep the earliest index for a membership, because under load a follower never quite reaches the latest.
         if self._membership_mark[0] != self.membership:
             self._membership_mark = (self.membership, index)
 
@@ -178,7 +178,7 @@ class ClusterStatus:
 
     @property
     def hashing(self) -> set[str]:
-        """Addresses of the nodes that reported a hash in the last round, without removed ones, which stay behind."""
+        """Addresses of the nodes that reported a hash in the last round, except removed ones: they never catch up."""
         return {node.address for node in self.nodes if node.has_hash and node.suffrage is not MemberSuffrage.NONE}
 
     @property
@@ -199,7 +199,7 @@ class ClusterStatus:
 
     @property
     def is_settled(self) -> bool:
-        """Whether another round cannot add anything about the hashes."""
+        """Whether the hashes need no further round: they have been compared, or fewer than two nodes report one."""
         return len(self.hashing) < 2 or self.common_index > 0 or self.differing_index > 0
 
     @property
@@ -208,7 +208,7 @@ class ClusterStatus:
         return self.leader is not None and self.leader.has_stopped_committing
 
     def compare_with_leader(self, responses: Mapping[str, StatusResponse]) -> None:
-        """Set the nodes' round trips and stalls; ``responses`` has those of this project's nodes, by address."""
+        """Set the nodes' round trips and stalls; ``responses`` has the statuses of this project's nodes, by address."""
         leader = responses.get(self.leader.address) if self.leader else None
         if leader is not None:
             self.nodes = [_compared(node, responses.get(node.address), leader) for node in self.nodes]
@@ -233,7 +233,7 @@ class ClusterStatus:
         ]
 
     def _clones(self, configuration: GetConfigurationResponse) -> list[MemberStatus]:
-        """Of the nodes that share an id, all but one: the one at the member's address, or else the first."""
+        """The nodes that share an id, except the original: the one at the member's address, or else the first."""
         ids = _by_address(configuration)
         clones = []
         for twins in self.twins.values():
@@ -293,7 +293,7 @@ class ClusterStatus:
 
     @property
     def twins(self) -> dict[str, list[MemberStatus]]:
-        """By id, the nodes that answer with the same one."""
+        """The groups of nodes that report the same id, by that id."""
         by_id: dict[str, list[MemberStatus]] = {}
         for node in self.nodes:
             if node.answers and node.id:
@@ -304,7 +304,7 @@ class ClusterStatus:
     def rival_leaders(self) -> list[MemberStatus]:
         """All nodes that lead, if there are several."""
         leaders = [node for node in self.nodes if node.role is MemberRole.LEADER]
-        # A Go program does not tell its id, so one that is reached at two addresses is listed twice.
+        # A Go node does not report its id, so one that is reached at two addresses is listed twice.
         ids = {node.id for node in leaders if node.id}
         reigns = {(node.term, self.memberships.get(node.address)) for node in leaders}
         return leaders if len(ids) > 1 or len(reigns) > 1 else []
@@ -341,7 +341,7 @@ class ClusterStatus:
     def outside_majority(self) -> list[MemberStatus]:
         """The non-members that can elect a leader of their own.
 
-        Removed nodes never can: a majority of each membership learns the next one.
+        Removed nodes never can, because a majority of the old members stores each new configuration.
         """
         groups: dict[Membership, list[MemberStatus]] = {}
         for node in self.nodes:
@@ -353,7 +353,7 @@ class ClusterStatus:
 
     @property
     def is_split(self) -> bool:
-        """Whether the nodes contradict each other, as those of one working cluster do for a moment at most."""
+        """Whether the nodes contradict each other.  In a healthy cluster, that lasts only for a moment."""
         return any((self.twins, self.rival_leaders, self.ahead, self.dissenters, self.outside_majority))
 
 
@@ -361,7 +361,7 @@ def _compared(node: MemberStatus, own: StatusResponse | None, leader: StatusResp
     node = msgspec.structs.replace(node, round_trip_ms=leader.round_trips_ms.get(node.id))
     if own is None or not node.answers:
         return node
-    # After a quiet time, a healthy node has been idle too, and lacks the newest entry for a moment.
+    # Use an earlier commit index: after a quiet time, even a healthy node is idle and briefly lacks the newest entry.
     is_behind = own.applied_index < leader.earlier_commit_index
     if not is_behind or own.apply_idle_ms < 1000 * STALL_S:
         return node
@@ -419,12 +419,12 @@ async def probe_cluster(
         was_in_doubt = is_in_doubt
         answering = {node.id or node.address for node in found.nodes if node.answers}
         have_answered |= answering
-        # Fewer nodes meet at one index sooner, so the hashes tend to settle in the very round in which a node is late.
+        # Fewer nodes reach a common index sooner, so the hashes tend to settle just when a node has missed a round.
         is_complete = found.is_settled and answering == have_answered
         if (is_complete and not is_in_doubt) or clock() >= deadline:
             if members.keys() <= set(everyone):
                 return found
-            # The node that named the others does not know the latest ones, because it was removed, for example.
+            # The first list of members was outdated, for example because it came from a removed node.
             ids |= members
             everyone = [*dict.fromkeys((*everyone, *members))]
         else:
@@ -432,9 +432,9 @@ async def probe_cluster(
 
 
 def _each_once(answers: Iterable[tuple[MemberStatus, StatusResponse | None]]) -> list[MemberStatus]:
-    """One status of each node, by the address that the node has among the members.
+    """One status per node.  Nodes are told apart by the address that they announce.
 
-    It may be reached at another one, as from outside of a container, and perhaps only there.
+    A node may also, or only, be reachable at another address, for example from outside its container.
     """
     found: dict[str, MemberStatus] = {}
     for node, response in answers:
@@ -445,7 +445,7 @@ def _each_once(answers: Iterable[tuple[MemberStatus, StatusResponse | None]]) ->
 
 
 def _of_one_cluster(nodes: Sequence[MemberStatus], ids: Mapping[str, str]) -> list[MemberStatus]:
-    """The nodes as the cluster of the first one sees them; ``ids`` has those of its members, by address."""
+    """Mark the nodes that are not in the first node's cluster; ``ids`` has that cluster's member ids, by address."""
     own = next((node.cluster_id for node in nodes if node.cluster_id is not None), None)
     answering = {node.id for node in nodes if node.answers and node.cluster_id in (own, None)}
     seen = []
@@ -542,7 +542,7 @@ async def ask_twice(call: Callable[[float], Awaitable[T]]) -> T:
 async def _standing(
     admin: Admin, address: str, known_id: str, *, with_hash: bool, is_connecting: bool
 ) -> tuple[MemberStatus, StatusResponse | None]:
-    """The status, and the response that it was made from if the node is one of this project."""
+    """A node's status, and the response behind it; None instead for a silent node or one of another project."""
     try:
         if is_connecting:
             status = await ask_twice(lambda timeout_s: admin.status(address, timeout_s=timeout_s))

@@ -80,7 +80,7 @@ class Admin:
         return response
 
     async def trace(self, leader: str) -> TraceResponse:
-        """When an entry without effect gets where; RefusedError if the leader is too old to tell."""
+        """Time each stage of replicating an entry that has no effect; RefusedError if the leader is too old."""
         try:
             response: TraceResponse = await ClusterStub(self._channels.get(leader)).Trace(
                 TraceRequest(), timeout=_CHANGE_S
@@ -117,7 +117,7 @@ class Admin:
             return
         if found.id != server_id:
             raise RefusedError(f"{address} is node {found.id!r}, not {server_id!r}")
-        # If both have an identity, the leader compares them.
+        # If both the node and the cluster have an identity, the leader compares them.
         if not (found.cluster_id and self._channels.cluster.id):
             await self._check_cluster(leader, address)
 
@@ -156,7 +156,7 @@ class Admin:
         await self._close_sessions(leader, machine_pb2.CloseSessionRequest(number=number))
 
     async def close_sessions_of(self, leader: str, client_name: str) -> int:
-        """Close all sessions with this client name; returns their number."""
+        """Close all sessions with this client name; returns how many were closed."""
         return await self._close_sessions(leader, machine_pb2.CloseSessionRequest(client_name=client_name))
 
     async def _close_sessions(self, leader: str, request: machine_pb2.CloseSessionRequest) -> int:
@@ -203,7 +203,7 @@ class Admin:
         await self._await(stub, await stub.LeadershipTransferToServer(request, timeout=TIMEOUT_S))
 
     async def barrier(self, leader: str) -> None:
-        """Return when all that the leader has in its log is committed."""
+        """Wait until every entry in the leader's log is committed."""
         stub = RaftAdminStub(self._channels.get(leader))
         await self._await(stub, await stub.Barrier(pb.BarrierRequest(), timeout=TIMEOUT_S))
 
@@ -234,7 +234,7 @@ class Admin:
             raise MatchEngineError(
                 f"the outcome of the operation is unknown: {failure_text('the node', error)}"
             ) from error
-        with contextlib.suppress(grpc.aio.AioRpcError):  # the operation has ended, whatever becomes of its node
+        with contextlib.suppress(grpc.aio.AioRpcError):  # the outcome is known, even if the node fails now
             await stub.Forget(operation, timeout=ATTEMPT_S)
         if outcome.error:
             raise RefusedError(outcome.error)

@@ -1,8 +1,8 @@
-"""A channel whose reads share the messages of one stream; see ``proto/matchengine/v1/reads.proto``.
+"""A channel that sends its reads in batches on one stream; see ``proto/matchengine/v1/reads.proto``.
 
-Rules of this file.  A read returns and raises what a call of its own would.  No read waits for others to come: a
-message has those that began in the same turn of the loop, or while the message before was written.  A node works
-on a read until its stream ends, so a stream with a read that was given up ends as soon as no caller waits for it.
+Rules of this file.  A read returns and raises the same as a separate call would.  No read waits for a batch to fill: a
+batch has the reads that began in one turn of the loop, or while the previous batch was written.  A node works on a read
+until its stream ends, so a stream with an abandoned read ends as soon as no caller waits for the stream's results.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from matchengine.v1.reads_pb2_grpc import ReadsStub
 
 S = TypeVar("S")
 
-#: A stream ends after so long without a read: it counts as an open call, and keeps an outdated connection open.
+#: An idle stream ends after this time, because it counts as an open call and keeps an outdated connection open.
 IDLE_S: Final = 5.0
-#: A stream that has to end takes reads until it has this age, so that impatient callers do not get a stream each.
+#: A stream that has to end accepts reads up to this age.  Otherwise each impatient caller would open a new stream.
 _MIN_USE_S: Final = 1.0
 
 _CODES: Final = {code.value[0]: code for code in grpc.StatusCode}
@@ -34,25 +34,25 @@ _TIMED_OUT: Final = ReadResult(code=grpc.StatusCode.DEADLINE_EXCEEDED.value[0], 
 
 
 class BatchingChannel:
-    """Has the methods of ``channel`` to ``address``.  Its messages name the cluster that ``cluster_id`` returns."""
+    """A proxy for ``channel``, which leads to ``address``.  Each batch carries the result of ``cluster_id``."""
 
     def __init__(self, address: str, channel: grpc.aio.Channel, cluster_id: Callable[[], str]) -> None:
         self._address = address
         self._channel = channel
         self._cluster_id = cluster_id
         self._stream: _Stream | None = None
-        #: The present stream, and earlier ones whose callers may still wait.  Even a call that has ended keeps its
-        #: connection open for as long as it is referred to.
+        #: The current stream, and earlier ones whose callers may still wait.  The references are weak, because even a
+        #: finished call keeps a replaced connection open for as long as the call exists.
         self._streams = WeakSet[_Stream]()
         self.stubs = WeakKeyDictionary[Callable[..., Any], Any]()
 
     @property
     def is_to_leader(self) -> bool:
-        """Whether the node has said with its last results that it leads."""
+        """Whether the node reported in its last response that it is the leader."""
         return self._stream is not None and self._stream.is_to_leader
 
     def unary_unary(self, method: str, request_serializer: Any, response_deserializer: Any, **options: Any) -> Any:
-        """See :class:`grpc.aio.Channel`; a read is shared if its only option is a timeout."""
+        """See :class:`grpc.aio.Channel`; a read is batched if its only option is a timeout."""
         alone = self._channel.unary_unary(method, request_serializer, response_deserializer, **options)
 
         async def shared(request: Any, timeout_s: float) -> Any:
@@ -88,18 +88,18 @@ class BatchingChannel:
             await stream.close()
 
     def __getattr__(self, name: str) -> Any:
-        """Everything else is the channel's own."""
+        """Delegate all other attributes to the channel."""
         return getattr(self._channel, name)
 
 
 def rpc_error(code: int, details: str, metadata: Mapping[str, str]) -> grpc.aio.AioRpcError:
-    """What a call of its own would have raised, for a status that has come inside a response."""
+    """The error that a separate call would have raised, for a status that arrived inside a batch's response."""
     trailing = grpc.aio.Metadata(*metadata.items())
     return grpc.aio.AioRpcError(_CODES.get(code, grpc.StatusCode.UNKNOWN), grpc.aio.Metadata(), trailing, details)
 
 
 def stub_on(channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) -> S:
-    """The stub of a service on a :class:`BatchingChannel`, which keeps it: making one takes longer than a read."""
+    """A service's stub on a :class:`BatchingChannel`.  It is cached, because making one takes longer than a read."""
     stubs = cast("BatchingChannel", channel).stubs
     if (stub := stubs.get(kind)) is None:
         stub = stubs[kind] = kind(channel)
@@ -107,13 +107,13 @@ def stub_on(channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) ->
 
 
 class _Stream:
-    """One ``call`` of Reads.Stream, until it fails, is idle, or has only reads that were given up."""
+    """One ``call`` of Reads.Stream, which lasts until it fails, is idle, or has only abandoned reads."""
 
     def __init__(self, call: Any, cluster_id: Callable[[], str]) -> None:
         self._call = call
         self._cluster_id = cluster_id
         self._loop = loop = asyncio.get_running_loop()
-        #: None is the result of a read that is cancelled.
+        #: A cancelled read has the result None.
         self._queue = ReadQueue[ReadResult | None](loop.call_later, _TIMED_OUT)
         self._has_work = asyncio.Event()
         self.has_ended = self.is_to_leader = False
@@ -129,7 +129,7 @@ class _Stream:
         return not (self.has_ended or is_running_out)
 
     async def read(self, method: str, request: bytes, timeout_s: float) -> ReadResult:
-        """The result of a read, which has the status of the stream if that fails first."""
+        """Send a read and return its result.  If the stream fails first, the result has the stream's status."""
         future: asyncio.Future[ReadResult] = self._loop.create_future()
 
         def done(result: ReadResult | None) -> None:
@@ -162,7 +162,7 @@ class _Stream:
         await asyncio.wait(self._tasks)
 
     async def _send(self) -> None:
-        # The receiver gets the status of a stream that has failed.
+        # If the stream fails, ``_receive`` gets its status and reports the error.
         with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
             while True:
                 await self._has_work.wait()

@@ -1,9 +1,9 @@
-"""Keeps a client with one cluster: learns its identity, and notices addresses that answer for another one.
+"""Pins a client to one cluster: learns the cluster's identity, and detects nodes of other clusters.
 
-Rules of this file.  A client learns the identity after its first answer and before it uses that answer, because a node
-that is starting may not know it yet.  From then on every call names the cluster, and nodes of others refuse it.  Such a
-node counts as one that is down, as long as any address answers for the client's own cluster.  If none does, and a
-node answers for the successor that a recovery has made of that cluster, the client belongs to the successor for good.
+Rules of this file.  A starting node may not know the identity yet, so a client learns it between receiving its first
+response and using that response.  From then on every call carries the identity, and nodes of other clusters refuse the
+call.  Such a node counts as down, as long as any node of the client's cluster answers.  If none does, but a node of the
+cluster's successor (the result of a recovery) answers, the client switches to the successor for good.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 
 logger = logging.getLogger(__name__)
 
-#: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
+#: How long a new client waits for the other nodes once one has answered.  It is short, because a host may be down.
 _OTHERS_S: Final = 0.25
-#: How often a client that reads asks a cluster without an identity whether it was upgraded.
+#: How often a reading client checks whether a cluster without an identity has got one through an upgrade.
 ASK_AGAIN_S: Final = 10.0
 
 
@@ -37,7 +37,7 @@ def cluster_of(status: StatusResponse) -> str | None:
 
 
 async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s: float = ATTEMPT_S) -> None:
-    """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
+    """Pin the client to the cluster at ``addresses``, unless it is pinned; WrongClusterError if there are several."""
     cluster = channels.cluster
     cluster.ask_again_s = real_time.monotonic() + ASK_AGAIN_S
     found = {} if cluster.id else await _statuses_at(addresses, channels, timeout_s)
@@ -46,8 +46,8 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s:
     for address, status in found.items():
         if (other := cluster_of(status)) not in (None, own):
             raise WrongClusterError(address, own, other or "")
-    # A busy leader, or a member of the cluster that was met without an identity, may lack this one because it is a
-    # stranger's.  To take it would send every later call there.
+    # If a busy leader, or a member of a cluster that has already served us, reports no identity, then ``own`` may be
+    # another cluster's.  Adopting it would send every later call to that cluster.
     lacking = [status for status in found.values() if status.last_index and not status.cluster_id]
     if not any(cluster.has_answered or is_leader(status) for status in lacking):
         cluster.id = own
@@ -55,7 +55,7 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s:
 
 
 async def adopt_identity(addresses: Sequence[str], channels: Channels) -> None:
-    """For a client that no node has served yet: keep to the cluster of the nodes at ``addresses``, if they agree."""
+    """Pin a client that no node has served yet to the cluster of the nodes at ``addresses``, if they all agree."""
     cluster = channels.cluster
     statuses = {} if cluster.id or cluster.has_answered else await _statuses_at(addresses, channels)
     found = {status.cluster_id for status in statuses.values()}
@@ -64,11 +64,11 @@ async def adopt_identity(addresses: Sequence[str], channels: Channels) -> None:
 
 
 async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:
-    """After an answer from ``address``: learn an identity that the cluster has got since the client met it."""
+    """After a response from ``address``, check now and then whether a cluster without an identity has got one."""
     cluster = channels.cluster
     if not cluster.id and real_time.monotonic() >= cluster.ask_again_s:
         cluster.ask_again_s = real_time.monotonic() + ASK_AGAIN_S
-        # The others are asked only then, because one that is off would delay the reader each time.
+        # Ask the other nodes only once this one has an identity: a node that is down would delay the reader each time.
         if (status := await channels.try_status(address)) is not None and status.cluster_id:
             await learn_cluster([*addresses, address], channels)
 
@@ -108,8 +108,8 @@ async def require_cluster(addresses: Sequence[str], channels: Channels) -> None:
 async def replacement_of(addresses: Sequence[str], channels: Channels) -> str:
     """The identity of the cluster that has replaced the client's, as a restored one does; ``""`` if there is none.
 
-    It answers at a majority of the addresses, and the client's cluster at none.  So a stranger at one of several
-    addresses is no replacement, even while the client's cluster is down.
+    A replacement answers at a majority of the addresses, and the client's cluster at none.  So a foreign node at one
+    of several addresses is no replacement, even while the client's cluster is down.
     """
     found = Counter(status.cluster_id for status in (await follow_successor(addresses, channels)).values())
     own = channels.cluster.id
@@ -119,9 +119,9 @@ async def replacement_of(addresses: Sequence[str], channels: Channels) -> str:
 
 
 async def follow_successor(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
-    """Ask the nodes, and continue with the successor of the client's cluster if it is time.
+    """Ask the nodes, and switch to the successor of the client's cluster if the cluster itself no longer answers.
 
-    Returns their statuses.  Lost nodes that have returned to a predecessor count as down, so that nobody goes back.
+    Returns their statuses.  Lost nodes that come back as a predecessor are left out, so that no client switches back.
     """
     cluster = channels.cluster
     own = cluster.id
@@ -146,7 +146,7 @@ def _successor_in(statuses: Collection[StatusResponse], own: str) -> str:
 
 
 async def latest_of(identities: set[str], addresses: Sequence[str], channels: Channels) -> str:
-    """The one of ``identities`` that has succeeded all the others, if a node says so; else any, or ``""`` for none."""
+    """The identity that a node reports as the successor of all other ``identities``; else any, or ``""`` if empty."""
     if len(identities) > 1:
         for status in await asyncio.gather(*map(channels.try_status, addresses)):
             if status is not None and identities - {*status.predecessors} == {status.cluster_id}:
@@ -157,7 +157,7 @@ async def latest_of(identities: set[str], addresses: Sequence[str], channels: Ch
 async def _statuses_at(
     addresses: Sequence[str], channels: Channels, timeout_s: float = ATTEMPT_S
 ) -> dict[str, StatusResponse]:
-    """The status of each node that answers, in their order; ends early when one is of the client's cluster."""
+    """The status of each node that answers, in the given order; returns early once the client's cluster answers."""
     own, found = channels.cluster.id, dict[str, StatusResponse]()
     loop = asyncio.get_running_loop()
     enough = asyncio.Event()

@@ -36,16 +36,16 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How users of github.com/Jille/grpc-multi-resolver write a list of addresses.
 MULTI: Final = "multi:///"
-#: Of gRPC's own ways to write one address, those that mean just that address.
+#: The prefixes of gRPC targets that can be dropped without changing what the addresses mean.
 _SCHEMES: Final = (MULTI, "dns:///", "passthrough:///")
 
 
 def parse_addresses(addresses: str | Sequence[str]) -> tuple[str, ...]:
-    """``"host:port,host:port"``, with or without ``multi:///`` before it, or a sequence; without repetitions.
+    """Return the distinct addresses in ``"host:port,host:port"``, or in a sequence.
 
-    ``dns:///`` and ``passthrough:///``, which other gRPC programs take, may stand there as well.
+    The text may begin with ``multi:///``, ``dns:///`` or ``passthrough:///``, as in other gRPC programs.
 
-    Raises ValueError when there is none, or one of another form.
+    Raises ValueError if there is no address, or if one is malformed.
     """
     given = _without_scheme(addresses).split(",") if isinstance(addresses, str) else addresses
     cleaned = tuple(dict.fromkeys(address.strip() for address in given if address.strip()))
@@ -67,7 +67,7 @@ async def pause(factor: float = 1.0) -> None:
 
 
 def cancellation_check() -> Callable[[], None]:
-    """A function that raises CancelledError if this task has been cancelled since now; for a loop that retries calls.
+    """Return a check for retry loops, which raises CancelledError if this task is cancelled from now on.
 
     If a call fails at the moment of a cancellation, gRPC raises the call's error instead, and the loop would continue.
     Earlier cancellations do not count, so that a cancelled task can still clean up.
@@ -118,7 +118,7 @@ class LeaderFinder:
 
 
 async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
-    """The error for a search that found none, with what each node says about itself when asked once more."""
+    """The error for a search that found no leader.  It asks each node once more, and includes the node's state."""
 
     def leads(status: StatusResponse) -> bool:
         return is_leader(status) and channels.cluster.id in ("", status.cluster_id)
@@ -143,7 +143,7 @@ async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: flo
         address, _ = await first_status(lambda: addresses, channels, leads, ATTEMPT_S)
         return too_late(address)
 
-    # To explain a node that hangs takes seconds, in which a caller who tries again would miss a new leader.
+    # Diagnosing a hung node takes seconds.  Stop early if a leader appears, so that the caller can retry at once.
     tasks = [asyncio.create_task(explain()), asyncio.create_task(notice_leader())]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -170,15 +170,15 @@ async def _explain_silence(address: str, channels: Channels) -> str:
 
 
 async def no_answer(addresses: Sequence[str], channels: Channels) -> str:
-    """Says that none of the nodes answers, with the reason where TLS is one."""
+    """An error text saying that each node does not answer, or what is wrong with its TLS."""
     return "; ".join(await asyncio.gather(*(_explain_silence(address, channels) for address in addresses)))
 
 
 async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str], channels: Channels) -> None:
-    """Return if a read that has failed may be tried at another node; otherwise RefusedError or WrongClusterError."""
+    """Raise RefusedError or WrongClusterError, unless the failed read may be retried at another node."""
     if not may_retry(error):
         if not channels.cluster.has_answered:
-            await learn_cluster(addresses, channels)  # another cluster refuses what the right one would answer
+            await learn_cluster(addresses, channels)  # the refusal may come from the wrong cluster
         raise refusal(error) from error
     if read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER:
         await require_cluster(addresses, channels)

@@ -25,10 +25,10 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
 #: A measurement makes this many calls to each node if one of the nodes is new, and otherwise one.
 FIRST_CALLS: Final = 10
-#: So many calls to a node count.  They span over a minute, which outlasts a burst of load.
+#: How many recent calls to each node are kept.  They span more than a minute, which outlasts a burst of load.
 KEPT_CALLS: Final = 24
 
-#: The seconds that one call takes on a channel; infinite if the node does not answer.
+#: Returns how many seconds one call on a channel takes; infinite if the node does not answer.
 CallTimer: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[float]]
 
 
@@ -49,11 +49,11 @@ class Distances:
     def __init__(self) -> None:
         self._calls_s: dict[str, deque[float]] = {}
         self._fastest_s: dict[str, float] = {}
-        #: The median call of each node that has answered its last one.
+        #: The median round trip of each node that answered its last call.
         self._usual_s: dict[str, float] = {}
 
     async def measure(self, addresses: Collection[str], time_call_to: Callable[[str], Awaitable[float]]) -> None:
-        """Time further calls to these nodes, and forget all other nodes."""
+        """Time more calls to these nodes, and forget all other nodes."""
         has_new_node = any(address not in self._calls_s for address in addresses)
         calls_s = {address: deque(self._calls_s.get(address, ()), KEPT_CALLS) for address in addresses}
         answering = [*addresses]
@@ -68,6 +68,6 @@ class Distances:
         self._usual_s = {address: median(filter(math.isfinite, calls_s[address])) for address in answering}
 
     def distant(self, usable: Iterable[str]) -> set[str]:
-        """The measured nodes that are not about as near as the nearest ``usable`` one that still answers."""
+        """The measured nodes that are clearly further away than the nearest ``usable`` one that still answers."""
         shortest_s = min((self._usual_s.get(address, math.inf) for address in usable), default=math.inf)
         return {address for address, fastest_s in self._fastest_s.items() if not is_near(fastest_s, shortest_s)}

@@ -1,6 +1,6 @@
 """Searches for the leader: asks all known nodes, independently of each other, until one reports that it leads.
 
-Nodes also send the leader's address, which is asked as well, so one correct address is enough.  There is no IO and no
+It also asks the leader that a node names, so one correct address is enough.  The search has no IO and no
 clock, so the simulator runs the same code.
 """
 
@@ -23,9 +23,9 @@ def pause_s(jitter: float) -> float:
 
 
 class LeaderSearch:
-    """Searches for the leader among ``addresses`` and those that nodes have sent; ``is_on`` while it does.
+    """Searches for the leader among ``addresses`` and the leaders that nodes name; ``is_on`` during a search.
 
-    Searches of one owner may share ``hints``.  ``members()`` are further addresses, which may grow during a search.
+    Searches of one owner may share ``hints``.  ``members()`` returns more addresses, and may grow during a search.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class LeaderSearch:
 
     @property
     def known_addresses(self) -> tuple[str, ...]:
-        """Where it searches: the given addresses, and those that nodes have named."""
+        """The addresses to search: the given ones, and those that nodes have reported."""
         return tuple(dict.fromkeys((*self.addresses, *self._hints, *self._members())))
 
     def stop(self) -> None:

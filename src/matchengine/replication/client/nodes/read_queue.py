@@ -1,4 +1,4 @@
-"""The reads of a client on its stream to one node: which wait for a message, and which for their results.
+"""A client's reads on its stream to one node: those that wait to be sent, and those that wait for their results.
 
 Rules of this file.  Each read ends once: with its result, at its deadline, or with the stream.  No id is used twice, so
 a result that comes after its deadline reaches no other read.
@@ -46,13 +46,13 @@ class ReadQueue(Generic[R]):
         return bool(self._unsent)
 
     def add(self, method: str, request: bytes, timeout_s: float, done: Callable[[R], None]) -> None:
-        """Begin a read of up to MAX_REQUEST_BYTES, whose result ``done`` gets."""
+        """Queue a read of up to MAX_REQUEST_BYTES; ``done`` is called with its result."""
         self.last_id = number = self.last_id + 1
         self._unsent[number] = QueuedRead(number, method, request, timeout_s)
         self._open[number] = done, self._later(timeout_s, partial(self.settle, number, self._timed_out))
 
     def next_message(self) -> list[QueuedRead]:
-        """Take the reads that are sent next, oldest first."""
+        """Take the reads of the next batch, oldest first."""
         reads: list[QueuedRead] = []
         size = 0
         for read in list(islice(self._unsent.values(), MAX_READS)):

@@ -1,4 +1,4 @@
-"""The errors for calls that no node would serve.  Callers who conclude something from a refusal need its kind."""
+"""The errors for calls that no node would serve.  Subclasses let callers tell the reasons for a refusal apart."""
 
 from __future__ import annotations
 

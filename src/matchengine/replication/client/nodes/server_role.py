@@ -1,4 +1,4 @@
-"""The role that a node gives in its status, also where an older version gives it as text alone."""
+"""Reads a node's role from its status.  Older versions report the role only as text."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ class MemberRole(StrEnum):
     PRE_CANDIDATE = "pre_candidate"
     CANDIDATE = "candidate"
     LEADER = "leader"
-    #: It has stopped taking part, and still answers.
+    #: The node has stopped taking part in Raft, but still answers.
     SHUTDOWN = "shutdown"
-    #: One that this version does not know.
+    #: A role that this version does not know.
     UNKNOWN = "unknown"
     NO_ANSWER = "no answer"
     #: A node of another cluster answers at the address.

@@ -1,6 +1,6 @@
 """Waits until some node reports a certain status, such as that there is a new leader.
 
-Rules of this file.  Each node is polled on its own, so one that hangs delays no other's answer.
+Rules of this file.  Each node is polled separately, so a hung node does not delay the responses of the others.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Refuses nodes that are too old for this client; ``docs/reference/releases.md`` states the window of versions.
 
-Rules of this file.  A node is judged by the newest library level that its program supports, and never by the level in
-force.  A node that is too old counts as one that is down, as long as another address answers with a supported version.
+Rules of this file.  A node is judged by the newest library level that its version supports, and never by the active
+level.  A node that is too old counts as down, as long as another address answers with a supported version.
 Only sessions, reads and feeds are checked, because an operator's commands have to reach old nodes to upgrade them.
 """
 
@@ -28,12 +28,12 @@ def is_too_old(status: StatusResponse) -> bool:
     """Whether the node runs a release before :data:`OLDEST_RELEASE`."""
     if status.HasField("newest_levels"):
         return status.newest_levels.library < OLDEST_LIBRARY_LEVEL
-    # A node without sessions has no levels in any release.  Only the first release also lacks this field.
+    # A node without sessions has no levels in any release.  Only the first release also lacks ``server_role``.
     return not status.server_role
 
 
 def too_old(address: str) -> NodeTooOldError:
-    """The error about the node at ``address``."""
+    """The error saying that the node at ``address`` is too old."""
     return NodeTooOldError(
         f"the node at {address} is too old for this client, which needs release {OLDEST_RELEASE} or later; "
         "upgrade the nodes before their clients and gateways (docs/guides/upgrade.md)"
@@ -41,7 +41,7 @@ def too_old(address: str) -> NodeTooOldError:
 
 
 def may_be_too_old(error: grpc.aio.AioRpcError) -> bool:
-    """Whether a call has failed as it does at a node that lacks its method."""
+    """Whether the error may mean that the node does not have the called method."""
     # gRPC replaces the status of a stream with INTERNAL if a write comes after the stream's end.
     codes = (grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.INTERNAL)
     return error.code() in codes and read_reason(error.trailing_metadata()) is None
@@ -50,7 +50,7 @@ def may_be_too_old(error: grpc.aio.AioRpcError) -> bool:
 async def is_supported(
     address: str, status: StatusResponse | None, addresses: Sequence[str], channels: Channels
 ) -> bool:
-    """False if ``status`` shows that the node is too old; then it raises as :func:`require_supported`."""
+    """False if ``status`` shows that the node is too old; raises NodeTooOldError if all answering nodes are."""
     if status is None or not is_too_old(status):
         return True
     await require_supported([address, *addresses], channels)

@@ -15,13 +15,13 @@ SILENT_S: Final = 1.0
 
 
 class Contact(Protocol):
-    """What knows whether a cluster is there."""
+    """Anything that knows whether the cluster has answered."""
 
     has_answered: bool
 
 
 def waiting(addresses: Sequence[str], cluster: Contact) -> AbstractContextManager[None]:
-    """Log one line if the block takes longer than a second, and ``cluster`` has not answered until then."""
+    """Log one line if the block takes longer than a second, and ``cluster`` has not answered by then."""
     return nullcontext() if cluster.has_answered else _logging_silence(addresses, cluster)
 
 

@@ -2,7 +2,7 @@
 
 Rules of this file.  :class:`NodeLoop` is the only loop over nodes for reads, feeds and watches, and leaves its
 decisions to a :class:`ReadRoute`.  Only the caller's timeout ends a call.  If a node is slow, another one is asked as
-well, and the first answer counts.
+well, and the first response is used.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ StubCall = Callable[[Any], Awaitable[T]]
 #: Makes the stub of a service.
 NewStub = Callable[[grpc.aio.Channel], Any]
 
-#: The pause before a round grows to about a tenth of the time for which the read has failed, and to about half a second
-#: at most.  Hundreds of reads that were each repeated fifty times a second would keep an overloaded node overloaded.
+#: The pause before a round grows to about a tenth of the time that the read has been failing, up to about half a
+#: second.  Hundreds of reads that each retried fifty times a second would keep an overloaded node overloaded.
 _PAUSE_GROWTH: Final = 1.1
 _MAX_PAUSE_FACTOR: Final = 25.0
 
 
 class ReadsInTurn:
-    """Asks the nodes in turn, and stays with the leader, which needs no other node's call to confirm a read.
+    """Rotates reads over the nodes until one reaches the leader, and stays there: followers must ask the leader.
 
     Reads that begin together go to one node.  With ``may_be_long``, a read can occupy a node's event loop for seconds,
     so it is not sent to a second node while the first may be executing it.
@@ -52,7 +52,7 @@ class ReadsInTurn:
         self._first = ""
 
     def beginning_at(self, address: str) -> Self:
-        """Reads that ask the node at ``address`` first, while it leads; these reads if it is none of the nodes."""
+        """A copy that asks ``address`` first for as long as that node leads; ``self`` if the address is unknown."""
         if address not in (addresses := self.nodes.addresses):
             return self
         reads = type(self)(self.nodes, self.timeout_s, may_be_long=self.may_be_long)
@@ -76,7 +76,7 @@ class ReadsInTurn:
         *,
         route: ReadRoute | None = None,
     ) -> T:
-        """The first answer of the nodes in ``order``, each of which has ``patience_s`` before the next is asked.
+        """Return the first response of the nodes in ``order``.  Each gets ``patience_s`` before the next is asked too.
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
         WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError if all are too old.
@@ -88,7 +88,7 @@ class ReadsInTurn:
         return answer
 
     def _end_turn(self, turn: int, first: str) -> None:
-        """Let later reads begin at the next node, unless ``first`` leads; once for all reads that began together."""
+        """Let later reads begin at the next node, unless ``first`` leads.  Concurrent reads advance only once."""
         if self._turn == turn and not self.nodes.channels.is_leader(first):
             self._turn = turn + 1
             self._first = ""
@@ -121,7 +121,7 @@ class UnservedError(Exception):
 
 
 async def explain_timeout(nodes: KnownNodes, route: ReadRoute) -> str:
-    """Why no node on ``route`` has answered before its deadline.  The silent nodes count as failed from now on."""
+    """Explain why no node on ``route`` answered in time, and mark the silent nodes as failed."""
     for address in route.silent:
         nodes.failed(address)
     reasons = [
@@ -152,10 +152,10 @@ def unanswered(timeout_s: float, reasons: str) -> NoLeaderError:
 
 
 class NodeLoop(Generic[T]):
-    """Makes a ``call`` with the address of one node after the other, as ``route`` says.
+    """Tries ``call`` with one node's address after another, in the order that ``route`` chooses.
 
-    It runs in the caller's task, and gets a further task only for each node that is slower than ``patience_s``.  If
-    that is None, only one node is asked at a time, and a ``call`` that takes long must call :meth:`enforce_deadline`.
+    It runs in the caller's task, and starts another task only when a node is slower than ``patience_s``.  If
+    that is None, only one node is asked at a time, and a slow ``call`` must call :meth:`enforce_deadline`.
     ``timeout_error`` makes the error after the deadline.  For ``may_be_long`` see :class:`ReadsInTurn`.
     """
 
@@ -201,7 +201,7 @@ class NodeLoop(Generic[T]):
         return found
 
     def enforce_deadline(self) -> None:
-        """Let :meth:`first_answer` end at the route's present deadline, or at once if another task has a result."""
+        """Let :meth:`first_answer` end at the route's current deadline, or at once if another task has a result."""
         if self._limit is not None and not self._limit.expired():
             has_result = any(task.done() for task in self._others)
             self._limit.reschedule(self._loop.time() if has_result else self._route.deadline_s)
@@ -233,13 +233,13 @@ class NodeLoop(Generic[T]):
             self._nodes.failed(address)
 
     async def _require_temporary(self, address: str, error: Exception) -> str:
-        """What a running node has said about a failure; raises if no other node would serve the call either."""
+        """The reason that the node gave for a failure, or ``""``; raises if no other node would serve the call."""
         if not isinstance(error, grpc.aio.AioRpcError):
             return f"{address}: {error}"
         nodes = self._nodes
         if may_be_too_old(error) and not await confirm_cluster(address, nodes.addresses, nodes.channels):
             return f"{address} belongs to another cluster, or is too old"
-        # A stranger at an address that was not given counts as a node that is down.
+        # Another cluster's node at a discovered address just counts as down.
         if address in nodes.given or not may_retry(error):
             await require_temporary(error, [*nodes.given, *nodes.members()], nodes.channels)
         return "" if is_silence(error) else str(error.details())
@@ -271,6 +271,6 @@ class NodeLoop(Generic[T]):
 
     def _end_wait(self, task: asyncio.Task[tuple[str, T]]) -> None:
         if not task.cancelled():
-            task.exception()  # if the caller's own call has ended as well, nobody else looks at it
+            task.exception()  # keeps asyncio from logging the error if the caller's own call has ended too
             if task in self._others:
                 self.enforce_deadline()

@@ -1,8 +1,8 @@
-"""The way of one read or stream from node to node: which is next, when to give up, and when to believe in a gap.
+"""Routes one read or stream over the nodes: which node is next, when to give up, and when to accept a gap in the data.
 
-Rules of this file.  It has no IO: its inputs are responses, failures and the time, so the simulator runs it too.  Each
+Rules of this file.  There is no IO, only responses, failures and the time, so the simulator runs the same code.  Each
 round asks every node once.  A read is given up when the cluster has shown no sign of life for ``timeout_s``, and never
-earlier.  A gap counts only if every other node has one too, or keeps failing.
+earlier.  A gap is accepted only if every other node has one too, or keeps failing.
 """
 
 from __future__ import annotations
@@ -12,24 +12,24 @@ from typing import Final
 
 from matchengine.replication.client.contracts import ATTEMPT_S
 
-#: A stream believes in a gap although a node has not answered, if that node has failed so often in a row.  A stream
+#: After this many failures in a row, a stream accepts a gap without hearing from the failing node.  A stream
 #: skips the gap for good, so it tries harder than a read, whose caller is waiting.
 STREAM_FAILURES: Final = 2
 
 
 def no_leader() -> str:
-    """For a route that does not follow the leader."""
+    """The ``leader`` of a route that does not follow the leader."""
     return ""
 
 
 class _Gap:
-    """What nodes lack after a ``position``, known since ``since_s``; ``starts`` has where each of them continues."""
+    """Data after ``position`` that nodes lack, first seen at ``since_s``; ``starts`` has where each node resumes."""
 
     def __init__(self, position: int | None, since_s: float) -> None:
         self.position = position
         self.since_s = since_s
         self.starts: dict[str, int] = {}
-        #: The node that kept most when all had been heard.
+        #: The node with the smallest gap, once all nodes have been asked.
         self.best = ""
 
     def keeps_most(self, *preferred: str) -> str:
@@ -39,8 +39,8 @@ class _Gap:
 class ReadRoute:
     """The route of a read that begins at ``now_s`` with the nodes in ``order``; ``nodes`` gives each later round.
 
-    A node that has failed ``max_failures`` times in a row does not keep the others from reporting a gap.  Each new
-    ``leader`` is asked next.
+    A node that has failed ``max_failures`` times in a row does not keep the others from reporting a gap.  Whenever
+    ``leader()`` changes, the new leader is asked next.
     """
 
     def __init__(
@@ -54,22 +54,22 @@ class ReadRoute:
         leader: Callable[[], str] = no_leader,
     ) -> None:
         self.timeout_s = timeout_s
-        #: Whether a response has ever begun the timeout again.
+        #: Whether a response has ever restarted the timeout.
         self.was_served = False
         self._nodes = nodes
         self._max_failures = max_failures
         self._leader = leader
         self._followed = ""
-        #: The last response, and the last sign of life, which may also be the answer to a probe.
+        #: The times of the last response, and of the last sign of life, which may also be the answer to a probe.
         self._responded_s = now_s
         self._heard_s = now_s
         self._chosen = ""
         self._untried = [*order]
-        #: The nodes that have the read and have not answered.
+        #: The nodes at which the read is in flight.
         self._asked: list[str] = []
         #: How often nodes have failed or were slow since their last answer.
         self._failures: dict[str, int] = {}
-        #: Of each node that has not served the read, whether its last attempt was slow instead of failing.
+        #: For each node that has not served the read: True if its last attempt was slow, False if it failed.
         self._is_slow: dict[str, bool] = {}
         self._has_failure = False
         self._reason = ""
@@ -94,22 +94,22 @@ class ReadRoute:
         return address
 
     def begin_round(self, without: str = "") -> bool:
-        """Begin a round of the nodes that do not have the read; False if there is none."""
+        """Begin a round of the nodes at which the read is not in flight; False if there are none."""
         self._untried = [each for each in self._nodes() if each != without and each not in self._asked]
         return bool(self._untried)
 
     def begin_with(self, order: Sequence[str]) -> None:
-        """Begin a round of the nodes in ``order``, while no node has the read."""
+        """Begin a round of the nodes in ``order``.  The read must not be in flight anywhere."""
         self._untried = [*order]
 
     def choose(self, address: str) -> None:
-        """Ask this node next unless it has the read, and then continue the round."""
+        """Ask this node next, unless the read is in flight there, and then continue the round."""
         self._chosen = "" if address in self._asked else address
         if address in self._untried:
             self._untried.remove(address)
 
     def has_new_leader(self) -> bool:
-        """Whether a leader is known that has not been asked since it leads."""
+        """Whether there is a new leader that this route has not followed yet."""
         return self._leader() not in ("", self._followed)
 
     # --- what became of an attempt ---------------------------------------------------------
@@ -135,11 +135,11 @@ class ReadRoute:
         return True
 
     def slow(self, address: str) -> None:
-        """A node has not answered within the caller's patience.  It keeps the read, and its answer still counts."""
+        """A node has not answered within the caller's patience.  The read stays in flight, and may still succeed."""
         self._is_slow[address] = True
 
     def passed_over(self, address: str) -> None:
-        """Another node is asked beside a slow one."""
+        """Another node is asked in addition to this slow one, which counts as a failure."""
         self._count_failure(address)
 
     def _count_failure(self, address: str) -> None:
@@ -161,7 +161,7 @@ class ReadRoute:
         return self._heard_s + self.timeout_s
 
     def heard(self, now_s: float) -> None:
-        """A response has shown that its node is in touch with the cluster, so the timeout begins again."""
+        """A response has shown that its node is in touch with the cluster, so the timeout restarts."""
         self.was_served = True
         self._responded_s = now_s
         self._begin_timeout(now_s)
@@ -191,39 +191,39 @@ class ReadRoute:
         return witness == address
 
     def postpone(self, absent_s: float) -> None:
-        """The client has not listened for this time, which therefore says nothing about the cluster."""
+        """Extend the timeout by a time in which the client was not listening, and so could not hear the cluster."""
         if absent_s > 0:
             self._responded_s += absent_s
             self._heard_s += absent_s
 
     def quiet_s(self, heartbeat_s: float) -> float:
-        """How long a stream, whose heartbeats take at most ``heartbeat_s``, may be quiet before its node is doubted.
+        """How long a stream with a heartbeat every ``heartbeat_s`` may be quiet before its node is suspected.
 
         Most of a short timeout is left for finding another node.
         """
         return heartbeat_s if 2 * heartbeat_s <= self.timeout_s else self.timeout_s / 3
 
     def doubt_at_s(self, heartbeat_s: float) -> float:
-        """When the node of a stream that stays quiet is doubted."""
+        """The time at which the node of a quiet stream is suspected of having failed."""
         return self._heard_s + self.quiet_s(heartbeat_s)
 
     def probe_at_s(self, now_s: float, heartbeat_s: float, *, is_first: bool) -> float:
-        """When a stream that waits for a response from now on is probed; early if that is its first response."""
+        """When to probe a stream that starts waiting for a response now; sooner if it waits for its first one."""
         due_s = max(now_s, self.doubt_at_s(heartbeat_s))
         return min(due_s, now_s + self.patience_s) if is_first else due_s
 
     @property
     def patience_s(self) -> float:
-        """How long a stream that looks for a node waits for one before it asks the next."""
+        """How long a stream that is looking for a node waits for each node before it asks the next."""
         return min(ATTEMPT_S, self.timeout_s / 6)
 
     @property
     def silent(self) -> Sequence[str]:
-        """The nodes that have the read and have not answered."""
+        """The nodes at which the read is in flight."""
         return self._asked
 
     def hanging(self) -> list[str]:
-        """The silent nodes that an error blames.  The timeout may fall into a retry, which is no sign of hanging."""
+        """The silent nodes that an error reports as hung; not those that have failed and are being retried."""
         return [address for address in self._asked if self._is_slow.get(address, True)]
 
     def must_explain_failures(self) -> bool:
@@ -231,15 +231,15 @@ class ReadRoute:
         return self._has_failure or bool(self.stated_reason()) or not self.hanging()
 
     def stated_reason(self) -> str:
-        """The last failure that a running node has reported, which says more than that another node is down."""
+        """The last reason that a running node gave for a failure.  It says more than another node's silence."""
         of_probe = "" if self._probe is None else self._probe.stated_reason()
         return self._reason or of_probe
 
-    # --- when to believe in a gap ----------------------------------------------------------
+    # --- when to accept a gap --------------------------------------------------------------
 
     @property
     def has_gap(self) -> bool:
-        """Whether a node lacks what comes next."""
+        """Whether a node has reported that it lacks the next data."""
         return self._gap is not None
 
     def reached(self, position: int | None) -> None:
@@ -265,8 +265,8 @@ class ReadRoute:
     def judge_gap(self, address: str) -> str:
         """After ``address`` has reported the gap: the node to believe, or ``""`` while another may have more.
 
-        That is the node that keeps most.  When it reports the gap again it is believed, although it may now seem to
-        keep less than the others: all forget more and more.
+        That is the node with the smallest gap.  When it reports the gap again it is believed, even if its gap now seems
+        larger than the others': all nodes keep discarding old data, so their earlier reports are outdated.
         """
         gap = self._gap
         assert gap is not None
@@ -277,7 +277,7 @@ class ReadRoute:
         return gap.best
 
     def is_repair_overdue(self, now_s: float) -> bool:
-        """Whether the read has waited for ``timeout_s`` that a node fills the gap."""
+        """Whether the read has already waited ``timeout_s`` for a node to fill the gap."""
         assert self._gap is not None
         return now_s - self._gap.since_s >= self.timeout_s
 

@@ -1,7 +1,7 @@
 """The watches of a client, which follow the result of a query from node to node.
 
 Rules of this file.  Each stream begins with a linearizable read, so a change of node never leads to an older result.  A
-stream is given up unless its node regularly confirms that it is current, whatever else it sends.  The timeout
+stream is abandoned unless its node regularly confirms that it is up to date, even if results still arrive.  The timeout
 counts from the last confirmation.
 """
 
@@ -37,7 +37,7 @@ class ClientWatches:
         self._is_closed = False
 
     def close(self) -> None:
-        """End all watches with StoppedError, also those that begin later."""
+        """End all watches with StoppedError, including those that begin later."""
         self._is_closed = True
         for task in self._tasks:
             task.cancel()
@@ -92,7 +92,7 @@ async def _follow(
 
 
 class _Begun(msgspec.Struct):
-    """The first result from a node, and the stream of the others."""
+    """The first result from a node, and the stream that delivers the later results."""
 
     answer: bytes
     stream: Any
@@ -115,9 +115,9 @@ async def _read(stream: Any, route: ReadRoute, take: Callable[[bytes], None]) ->
                     route.heard(clock())
                     limit.reschedule(route.doubt_at_s(SILENCE_S))
     except TimeoutError:
-        route.postpone(clock() - route.doubt_at_s(SILENCE_S))  # a timer is late if this process has stood still
+        route.postpone(clock() - route.doubt_at_s(SILENCE_S))  # the timer fires late if this process was paused
     except grpc.aio.AioRpcError:
-        pass  # if the cause lasts, the next stream fails at its beginning, and the caller gets that error
+        pass  # if the cause persists, opening the next stream fails, and the caller gets that error
 
 
 def _cancel(streams: Iterable[Any]) -> None:
