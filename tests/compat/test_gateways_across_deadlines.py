@@ -11,7 +11,7 @@ from running_gateway import LIMIT, Trader
 from websockets.asyncio.client import connect
 
 from git_history import RELEASES, program_at, releases_since
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.replication.contracts.levels import Levels

@@ -19,8 +19,8 @@ from git_history import RELEASES, ROOT, program_at, releases_since
 from go_programs import build
 from matchengine import MatchEngineError, NodeConfig, restore
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.backup import fetch_backup
-from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels

@@ -18,7 +18,7 @@ from tests.replication.auth.conftest import authority_module, certificates  # no
 from matchengine import HASHICORP, ExchangeClient
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.transport.grpc_endpoints import peer_channel, service_channel
 from matchengine.venue.client.exchange import BUY

@@ -18,7 +18,7 @@ from distant_hosts import ADDRESSES, NEWCOMER, address_of, distant_hosts
 from async_waiting import until
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web.server.keys import issue_key
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.tools.chaos.gateway_clients import sender_comp_id

@@ -10,18 +10,15 @@ from tests.replication.auth.conftest import authority_module, certificates  # no
 
 from async_waiting import until
 from matchengine import (
-    BusyError,
     Machine,
     MachineClient,
     NodeTooOldError,
     NotLeaderError,
-    RefusedError,
     RejectedError,
     StoppedError,
     UnknownOutcomeError,
 )
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.client.commands.single_commands import until_answered
 from matchengine.replication.server.machine import MachineService
 from matchengine.service import InvalidArgumentError
 
@@ -104,25 +101,6 @@ async def test_a_request_leaves_a_leader_that_never_answers(tmp_path, monkeypatc
             await until(executed.is_set)
             await (await cluster.leader()).transfer_leadership()
             assert await calls == [1, 1, 1]
-
-
-@pytest.mark.parametrize(
-    ("has_id", "errors", "raised"),
-    [
-        (False, [NotLeaderError(), BusyError(), UnknownOutcomeError()], UnknownOutcomeError),
-        (True, [UnknownOutcomeError(), StoppedError()], UnknownOutcomeError),
-        (True, [NotLeaderError(), RefusedError()], RefusedError),
-    ],
-)
-async def test_a_command_that_may_have_been_executed_is_neither_doubled_nor_denied(has_id, errors, raised):
-    left = list(errors)
-
-    async def attempt():
-        raise left.pop(0)
-
-    with pytest.raises(raised):
-        await until_answered(attempt, TIMEOUT_S, has_id=has_id)
-    assert not left
 
 
 @pytest.mark.ci

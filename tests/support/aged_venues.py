@@ -8,7 +8,7 @@ import pytest
 
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, GapError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, Side, TimeInForce, pack_batch
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.testing import Venue
 

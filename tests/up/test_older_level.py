@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from matchengine import RefusedError
 from matchengine.bot_testing.embedded.venue import open_test_venue
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.replication.contracts.levels import Levels
 from matchengine.up.flows import past
 from matchengine.up.flows.node_access import OnlyVoter

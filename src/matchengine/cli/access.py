@@ -27,7 +27,7 @@ from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange, account_rang
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.gateways.web.server.keys import issue_key, read_keys, remove_key
 from matchengine.gateways.web.server.signatures import ApiKey, parse_public_key
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
 from matchengine.util.user_files import read_text

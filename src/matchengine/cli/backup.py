@@ -23,8 +23,8 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.errors import NewerVersionError, RefusedError, StorageError
 from matchengine.replication.backends.backup_restore import OpenBackup, checked_backup
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.backup import backup_sources, fetch_backup
-from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.nodes.cluster_check import learn_cluster
 from matchengine.replication.client.nodes.connecting import parse_addresses

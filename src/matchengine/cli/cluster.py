@@ -20,6 +20,7 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.admin.founding import Founding
 from matchengine.replication.client.admin.member_status import (
     ClusterStatus,
@@ -28,7 +29,6 @@ from matchengine.replication.client.admin.member_status import (
     ask_twice,
     probe_cluster,
 )
-from matchengine.replication.client.admin.operations import Admin, at_leader
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.client.nodes.grpc_calls import failure_text

@@ -10,8 +10,8 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.admin.joining import Joining
-from matchengine.replication.client.admin.operations import Admin, at_leader
 from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.config import check_address, check_reachable
 from matchengine.util.printable import printable

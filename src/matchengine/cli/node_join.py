@@ -21,8 +21,8 @@ from msgspec.structs import replace
 
 from matchengine.errors import DataDirError, MatchEngineError, RefusedError
 from matchengine.replication.auth.identity import node_name
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.admin.joining import Joining
-from matchengine.replication.client.admin.operations import Admin, at_leader
 from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode

@@ -11,7 +11,7 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.replication.client.admin.operations import Admin, at_leader
+from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.util.printable import json_line
 
 Number: TypeAlias = Annotated[int, whole(0, 2**64 - 1, "NUMBER")]

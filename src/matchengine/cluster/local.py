@@ -13,7 +13,7 @@ import grpc
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.errors import ClusterError, EngineError, MatchEngineError
 from matchengine.replication.backends.hashicorp.raft_process import find_binary
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.replication.client.nodes.server_role import is_leader

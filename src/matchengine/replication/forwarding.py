@@ -11,11 +11,12 @@ from weakref import WeakValueDictionary
 
 import grpc
 
-from matchengine.errors import MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
+from matchengine.errors import MatchEngineError, NotLeaderError, NotSentError, StoppedError, UnknownOutcomeError
 from matchengine.replication.admission.caller import CALLER, CLIENT
+from matchengine.replication.client.batching import MAX_UNARY_BYTES, Batcher, Call
 from matchengine.replication.client.commands.session import TIMEOUT_S
-from matchengine.replication.client.commands.shared_calls import MAX_IN_FLIGHT_BYTES, SharedCalls
-from matchengine.replication.client.commands.single_commands import error_of, until_answered
+from matchengine.replication.client.commands.sessionless import SessionlessCall, error_of, execute_batch, until_answered
+from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server.own_commands import OwnCommands
@@ -32,11 +33,45 @@ _PROBE_EVERY_S: Final = 5.0
 
 
 class _Queue:
-    """Commands that wait for each other.  While the leader answers some of them, the others do not time out."""
+    """The commands of one owner.  While the leader answers some of them, the others do not time out."""
 
-    def __init__(self, calls: SharedCalls[pb.ForwardRequest]) -> None:
-        self.calls = calls
+    def __init__(self, batcher: Batcher[SessionlessCall[pb.ForwardRequest]]) -> None:
+        self.batcher = batcher
         self.last_answer_s = -inf
+
+
+class _ForwardedCall(SessionlessCall[pb.ForwardRequest]):
+    """A command whose deadline moves with its ``queue``."""
+
+    __slots__ = ("_latest_s", "_queue")
+
+    def __init__(self, request: pb.ExecuteRequest, queue: _Queue) -> None:
+        super().__init__(pb.ForwardRequest(request=request, caller=CALLER.get(), client=CLIENT.get()), TIMEOUT_S)
+        self._queue = queue
+        # A command with an id may repeat an earlier one.  If it waited until the id is forgotten, it would be executed
+        # again.
+        self._latest_s = self.deadline_s + TIMEOUT_S if request.HasField("request_id") else inf
+
+    def left_s(self, now_s: float) -> float:
+        """See :meth:`Call.left_s`."""
+        postponed_s = max(self.deadline_s, self._queue.last_answer_s + TIMEOUT_S)
+        return min(postponed_s, self._latest_s) - now_s
+
+
+class _Watchdog:
+    """Ends the block of ``limit`` when the time of ``call`` is up."""
+
+    def __init__(self, call: Call[Any], limit: asyncio.Timeout) -> None:
+        self._call = call
+        self._limit = limit
+        self.timer = asyncio.get_running_loop().call_at(call.deadline_s, self._check)
+
+    def _check(self) -> None:
+        loop = asyncio.get_running_loop()
+        if (left_s := self._call.left_s(loop.time())) > 0:
+            self.timer = loop.call_later(left_s, self._check)
+        else:
+            self._limit.reschedule(0)
 
 
 class Forwarder:
@@ -47,6 +82,7 @@ class Forwarder:
         self._commands = commands
         #: By the owner of the request ids; None for commands without one.
         self._queues = WeakValueDictionary[str | None, _Queue]()
+        self._window = CommandWindow(lambda: node.group.round_trips_s.get(node.leader_id, 0.0))
 
     @cached_property
     def _channels(self) -> Channels:
@@ -80,17 +116,30 @@ class Forwarder:
         owner = (CALLER.get() or CLIENT.get()) if has_id else None
         queue = self._queues.get(owner)
         if queue is None:
-            queue = self._queues[owner] = _Queue(SharedCalls(self._forward))
-        attempt = partial(self._attempt, request, queue.calls)
-        answer = await until_answered(attempt, TIMEOUT_S, has_id=has_id, last_answer_s=lambda: queue.last_answer_s)
+            queue = self._queues[owner] = _Queue(self._new_batcher())
+        attempt = partial(self._attempt, request, queue)
+        answer = await until_answered(_ForwardedCall(request, queue), attempt, _no_answer, has_id=has_id)
         queue.last_answer_s = asyncio.get_running_loop().time()
         return answer
 
-    async def _attempt(self, request: pb.ExecuteRequest, calls: SharedCalls[pb.ForwardRequest]) -> bytes:
-        if self._node.is_leader:
-            return await self._commands.execute(request)
-        self._require_leader()  # at once, because a timeout while the command waits means an unknown outcome
-        return await calls.execute(pb.ForwardRequest(request=request, caller=CALLER.get(), client=CLIENT.get()))
+    def _new_batcher(self) -> Batcher[SessionlessCall[pb.ForwardRequest]]:
+        send = partial(execute_batch, call_leader=self._forward)
+        return Batcher(send, max_room=BATCH_ROOM, window=self._window, route=lambda: self._node.term)
+
+    async def _attempt(
+        self, request: pb.ExecuteRequest, queue: _Queue, call: SessionlessCall[pb.ForwardRequest]
+    ) -> bytes:
+        if not self._node.is_leader:
+            self._require_leader()
+            queue.batcher.add(call)
+            return await call.future
+        call.is_sent = True
+        async with asyncio.timeout(None) as limit:
+            watchdog = _Watchdog(call, limit)
+            try:
+                return await self._commands.execute(request)
+            finally:
+                watchdog.timer.cancel()
 
     def _require_leader(self) -> str:
         """The address of the leader that this node follows."""
@@ -121,12 +170,13 @@ class Forwarder:
         try:
             async with self._channels.on_live_connection(leader):
                 response: pb.ExecuteResponse = await MachineStub(self._channels.get(leader)).Forward(
-                    request, timeout=TIMEOUT_S + transfer_s(MAX_IN_FLIGHT_BYTES)
+                    request, timeout=TIMEOUT_S + transfer_s(MAX_UNARY_BYTES)
                 )
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.UNIMPLEMENTED:
                 raise NotLeaderError(why=f"the leader at {leader} is too old to take forwarded commands") from error
             raise error_of(error) from error
+        self._window.learn(response)
         return response
 
     async def _while_following(self, leader: str, work: Coroutine[Any, Any, T], lost: MatchEngineError) -> T:
@@ -141,3 +191,9 @@ class Forwarder:
             return task.result()
         finally:
             task.cancel()
+
+
+def _no_answer(_timeout: TimeoutError, may_be_executed: bool) -> UnknownOutcomeError:
+    if may_be_executed:
+        return UnknownOutcomeError("no leader has answered in time; the command may still take effect")
+    return NotSentError("no leader could have answered in time; the command was not sent, and has no effect")

@@ -11,7 +11,7 @@ from urllib.parse import quote
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.signatures import ApiKey
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels

@@ -145,7 +145,7 @@ class ApplyRequest(_message.Message):
     def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., command: _Optional[bytes] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "answer", "position", "more", "takes_bundles", "bundle", "takes_further", "further", "window")
+    __slots__ = ("sequence", "status", "index", "place", "answer", "position", "more", "takes_bundles", "bundle", "takes_further", "further", "window", "execute_s", "commit_s")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +158,8 @@ class ApplyResponse(_message.Message):
     TAKES_FURTHER_FIELD_NUMBER: _ClassVar[int]
     FURTHER_FIELD_NUMBER: _ClassVar[int]
     WINDOW_FIELD_NUMBER: _ClassVar[int]
+    EXECUTE_S_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_S_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: SessionStatus
     index: int
@@ -170,7 +172,9 @@ class ApplyResponse(_message.Message):
     takes_further: bool
     further: _containers.RepeatedScalarFieldContainer[bytes]
     window: int
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ..., window: _Optional[int] = ...) -> None: ...
+    execute_s: float
+    commit_s: float
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ..., window: _Optional[int] = ..., execute_s: _Optional[float] = ..., commit_s: _Optional[float] = ...) -> None: ...
 
 class ExecuteRequest(_message.Message):
     __slots__ = ("command", "request_id", "normal_form", "further")
@@ -185,14 +189,18 @@ class ExecuteRequest(_message.Message):
     def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ..., further: _Optional[_Iterable[_Union[ExecuteRequest, _Mapping]]] = ...) -> None: ...
 
 class ExecuteResponse(_message.Message):
-    __slots__ = ("answer", "results", "window")
+    __slots__ = ("answer", "results", "window", "execute_s", "commit_s")
     ANSWER_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     WINDOW_FIELD_NUMBER: _ClassVar[int]
+    EXECUTE_S_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_S_FIELD_NUMBER: _ClassVar[int]
     answer: bytes
     results: _containers.RepeatedCompositeFieldContainer[ExecuteResult]
     window: int
-    def __init__(self, answer: _Optional[bytes] = ..., results: _Optional[_Iterable[_Union[ExecuteResult, _Mapping]]] = ..., window: _Optional[int] = ...) -> None: ...
+    execute_s: float
+    commit_s: float
+    def __init__(self, answer: _Optional[bytes] = ..., results: _Optional[_Iterable[_Union[ExecuteResult, _Mapping]]] = ..., window: _Optional[int] = ..., execute_s: _Optional[float] = ..., commit_s: _Optional[float] = ...) -> None: ...
 
 class ExecuteResult(_message.Message):
     __slots__ = ("answer", "code", "details", "metadata")

@@ -10,7 +10,7 @@ from websockets.sync.client import connect
 
 from matchengine import Levels
 from matchengine.gateways.web.spot.operations import OPERATIONS
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.testing import Venue
 from signed_requests import Request

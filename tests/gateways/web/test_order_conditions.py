@@ -12,7 +12,7 @@ from running_gateway import acme_trader, found_at
 
 from matchengine import Levels
 from matchengine.gateways.web.server.order_session import OrderSession
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from signed_requests import rest_request

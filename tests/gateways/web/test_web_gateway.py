@@ -8,7 +8,7 @@ from msgspec import structs
 from running_gateway import acme_trader, another_gateway
 from websockets.asyncio.client import connect
 
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from signed_requests import Request
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import grpc
 
-from matchengine.replication.client.admin import operations
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin, operations
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.wire import raft_admin_pb2 as pb
 

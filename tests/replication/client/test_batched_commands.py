@@ -10,8 +10,10 @@ from matchengine.errors import NotSentError, SessionRefusedError, StoppedError
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.host import group
 from matchengine.replication.sessions import raise_levels_envelope
+from matchengine.replication.sessions.costs import CommandCost
 
 COMMANDS = [b"%d" % number for number in range(200)]
+SLOW = CommandCost(execute_s=0.002, window=64)
 
 
 @pytest.fixture
@@ -46,7 +48,7 @@ async def test_concurrent_commands_share_requests(cluster, client):
 
 
 async def test_slow_commands_get_their_sequences_a_window_at_a_time(cluster, client, monkeypatch):
-    monkeypatch.setattr(cluster.machine, "window_of", lambda _session_id: 64)
+    monkeypatch.setattr(cluster.machine, "cost_of", lambda _session_id: SLOW)
     await client.apply(b"learns the window")
     cluster.recorder.commands.clear()
     cluster.batches.clear()
@@ -55,7 +57,7 @@ async def test_slow_commands_get_their_sequences_a_window_at_a_time(cluster, cli
 
 
 async def test_after_an_outage_only_a_window_of_commands_that_were_given_up_is_executed(cluster, client, monkeypatch):
-    monkeypatch.setattr(cluster.machine, "window_of", lambda _session_id: 64)
+    monkeypatch.setattr(cluster.machine, "cost_of", lambda _session_id: SLOW)
     await client.apply(b"learns the window")
     cluster.recorder.commands.clear()
     cluster.leader = None
@@ -104,11 +106,34 @@ async def test_a_timeout_ends_only_its_own_call(cluster, client):
     assert cluster.recorder.commands == [b"a"]
 
 
+@pytest.mark.parametrize("way", ["apply", "with an id", "slices"])
+async def test_a_command_that_times_out_while_there_is_no_leader_is_never_sent(cluster, client, way):
+    cluster.leader = None
+    first = asyncio.create_task(client.apply(b"a"))
+    await until(lambda: not client.session.has_stream)
+    client.timeout_s = 0.02
+    call = {
+        "apply": lambda: client.apply(b"b"),
+        "with an id": lambda: client.apply(b"b", request_id="b"),
+        "slices": lambda: anext(client.slices(b"b")),
+    }[way]
+    for _ in range(2):
+        with pytest.raises(NotSentError):
+            await call()
+    cluster.leader = cluster.nodes[1]
+    client.timeout_s = 120
+    await asyncio.gather(first, client.apply(b"c"))
+    assert cluster.recorder.commands == [b"a", b"c"]
+
+
 async def test_a_batch_ends_although_its_callers_have_left(cluster, client):
     cluster.leader = None
-    for count in (1, 2):
-        call = asyncio.create_task(client.apply(b"a"))
-        await until(lambda count=count: len(client.session.driver.commands) == count)
+    calls = []
+    for _ in range(2):  # the second batch leaves before the node has refused the first
+        calls.append(asyncio.create_task(client.apply(b"a")))
+        while len(client.session.driver.commands) < len(calls):  # noqa: ASYNC110
+            await asyncio.sleep(0)
+    for call in calls:
         call.cancel()
     cluster.leader = cluster.nodes[0]
     assert await client.apply(b"b") == b"did b"
@@ -116,7 +141,7 @@ async def test_a_batch_ends_although_its_callers_have_left(cluster, client):
 
 
 @pytest.mark.parametrize("turns", range(4))
-async def test_submit_keeps_its_place_among_gathered_commands(cluster, client, turns):
+async def test_submit_keeps_its_place_among_batched_commands(cluster, client, turns):
     first = asyncio.create_task(client.apply(b"a"))
     for _ in range(turns):
         await asyncio.sleep(0)

@@ -602,7 +602,8 @@ async def test_the_time_allowed_is_for_each_slice(monkeypatch, how):
         return [part async for part in client.slices(b"x")]
 
     monkeypatch.setattr(client.session, "until_open", AsyncMock())
-    monkeypatch.setattr(client.session.driver, "add", lambda _command, ticket: listeners.append(ticket.heard))
+    monkeypatch.setattr(client.session.driver, "add", lambda _command, ticket: listeners.append(ticket._heard))
+    client.session.conversing(on=True)
     task = asyncio.create_task(consume())
     await loop.passes(1)
     for _ in range(5):

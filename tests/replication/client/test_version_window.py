@@ -13,7 +13,7 @@ from matchengine import BUY, Client, ClusterIdentity, ExchangeClient, ExchangeRe
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.probes import serving_probes
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.nodes import batching_channel
 from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE, is_too_old
 from matchengine.replication.contracts.levels import Levels

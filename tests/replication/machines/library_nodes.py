@@ -9,8 +9,8 @@ from backend_nodes import ALONE, TIMING
 
 from matchengine import Machine, MachineClient, Node, NodeConfig, NotLeaderError, RejectedError, query
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.backup import fetch_backup
-from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 
 TIMEOUT_S = 120

@@ -9,7 +9,6 @@ from library_nodes import TIMEOUT_S, Cluster
 
 from matchengine import Entry, Levels, Machine, RejectedError, UnstorableStateError
 from matchengine.replication.admission.quotas import CallLimits
-from matchengine.replication.client.commands.shared_calls import SharedCalls
 from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.server.applied_commands import memory_for
 from matchengine.replication.sessions import (
@@ -151,25 +150,11 @@ async def test_commands_with_ids_share_calls_within_the_quotas(tmp_path, monkeyp
     assert 0 < max(charged) < 6
 
 
-async def test_a_command_that_is_given_up_while_there_is_no_leader_is_not_sent():
-    async def call(make_request):
-        impatient.cancel()
-        assert make_request() == pb.ExecuteRequest(command=b"b")
-        return pb.ExecuteResponse(answer=b"did b")
-
-    calls = SharedCalls(call)
-    impatient, patient = (asyncio.create_task(calls.execute(pb.ExecuteRequest(command=each))) for each in (b"a", b"b"))
-    assert await patient == b"did b"
-
-
-async def test_a_follower_forwards_no_more_commands_than_the_leaders_window():
-    sizes = []
-
-    async def call(make_request):
-        sizes.append(1 + len(make_request().further))
-        await asyncio.sleep(0)
-        return pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], window=100)
-
-    calls = SharedCalls(call)
-    await asyncio.gather(*(calls.execute(pb.ForwardRequest()) for _ in range(300)))
-    assert sizes == [64, 100, 100, 36]
+async def test_commands_with_and_without_ids_share_a_batch_and_keep_their_own_outcomes(tmp_path):
+    async with Cluster(tmp_path, "a") as cluster:
+        [node] = await cluster.start(members=cluster.members)
+        async with node.client(timeout_s=TIMEOUT_S) as client:
+            calls = [client.apply("a", request_id=str(number) if number % 2 else None) for number in range(200)]
+            counts = await asyncio.gather(*calls)
+    assert sorted(counts) == list(range(1, 201))
+    assert counts[::2] == sorted(counts[::2])

@@ -132,16 +132,16 @@ def test_the_window_follows_the_cost_of_the_sessions_own_commands():
     def window_after(count, cost_s, session=SESSION):
         owner.apply([owner.envelope(count, cost_s, session)])
         owner.finish()
-        return owner.machine.window_of(session)
+        return owner.machine.cost_of(session).window
 
     assert window_after(1, 0.00001) < 70
     assert window_after(200, 0.00001) > 1000
     assert window_after(100, 0.002, OTHER) == MIN_WINDOW
-    assert owner.machine.window_of(SESSION) > 1000
+    assert owner.machine.cost_of(SESSION).window > 1000
     assert window_after(10, 0.002) == MIN_WINDOW
     assert window_after(300, 0.00001) > 1000
     owner.idle_s += 5
-    assert owner.machine.window_of(SESSION) == MIN_WINDOW
+    assert owner.machine.cost_of(SESSION).window == MIN_WINDOW
 
 
 @pytest.mark.parametrize(("window", "proposed"), [(64, 1), (250, 2), (0, 8)])

@@ -8,7 +8,7 @@ import grpc
 import pytest
 
 from matchengine.errors import NotLeaderError, RefusedError
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.session_expiry import SessionExpiry

@@ -1,4 +1,4 @@
-"""Simulated connections in the place of gRPC, between the library's gathering client and a node's real handlers."""
+"""Simulated connections in the place of gRPC, between the library's batching client and a node's real handlers."""
 
 import asyncio
 import pickle
@@ -48,6 +48,8 @@ class SimulatedBatchingStream(BatchingStream):
     def __init__(self, client, session, _calls, address):
         self._client = client
         self._session = session
+        self._window = session.window
+        self._takes_further = False
         self._queue = session.driver.commands
         self._count = client.context.count
         self._is_cancelled = False

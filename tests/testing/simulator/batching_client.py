@@ -1,4 +1,4 @@
-"""A simulated client that many callers share: the library's real gathering and session, on a simulated loop."""
+"""A simulated client that many callers share: the library's real batching and session, on a simulated loop."""
 
 import pickle
 from functools import partial
@@ -11,8 +11,9 @@ from store_workload import LinearizableKeys
 from matchengine.errors import NoLeaderError, RefusedError, SessionClosedError, SessionExpiredError
 from matchengine.replication.client.client import MachineWire
 from matchengine.replication.client.commands.failover import SessionDriver
-from matchengine.replication.client.commands.machine_commands import BatchedCommands
-from matchengine.replication.client.commands.session import TIMEOUT_S, ClientSession
+from matchengine.replication.client.commands.machine_commands import BatchedCommands, CommandCall
+from matchengine.replication.client.commands.session import TIMEOUT_S, ClientSession, SessionState
+from matchengine.replication.client.commands.window import CommandWindow
 from matchengine.replication.client.reads.queries import BatchedQueries
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer
 from matchengine.testing.simulator.checkers import Checker
@@ -75,10 +76,12 @@ class ObservedSession(ClientSession):
     def __init__(self, calls, window):
         self._client = calls.client
         nodes = SimpleNamespace(given=calls.driver.known_addresses, members=tuple, channels=None, answered=nothing)
+        self.window = CommandWindow(lambda: 0.0)
         new_stream = partial(SimulatedBatchingStream, self._client)
         super().__init__(MachineWire(), nodes, name="", window=window, new_stream=new_stream)
         self._loop = self._client.loop
         self._opening.has_succeeded = True  # the simulated client opens the session
+        self.state = SessionState.OPEN
         self.driver = calls.driver = SessionDriver(nodes.given, calls, self)
 
     def session_over(self, error, tickets):
@@ -108,7 +111,8 @@ class BatchingClient(SimulatedClient):
     def _new_session(self):
         calls = super()._new_session()
         window = self._chance.choice((2, 5, 64))
-        self._commands = BatchedCommands(ObservedSession(calls, window), window)
+        session = ObservedSession(calls, window)
+        self._commands = BatchedCommands(session, None, session.window, window)
         return calls
 
     def submit(self):
@@ -130,9 +134,9 @@ class BatchingClient(SimulatedClient):
         self.submitted += 1
         ticket = Ticket(self.submitted, self._command(), self.context.timeline.now)
         self._observer.issued(self, ticket.command)
-        call = self._commands.add(ticket.command, timeout_s)
+        call = CommandCall(ticket.command, timeout_s)
         try:
-            payload = await call.future
+            payload = await self._commands.add(call)
         except (TimeoutError, SessionExpiredError, SessionClosedError):
             return
         finally:

@@ -10,6 +10,7 @@ from planting import nothing
 from matchengine.errors import MatchEngineError
 from matchengine.replication.client.client import Client
 from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.session import SessionState
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.market_operator import ACCOUNTS, SYMBOLS
@@ -67,7 +68,8 @@ class IdClient(SimulatedClient):
         session.is_self_renewing = False
         session._loop = self.loop
         session._opening.has_succeeded = True  # the simulated client opens the session
-        session._nodes = SimpleNamespace(answered=nothing)
+        session.state = SessionState.OPEN
+        session._nodes = client.nodes = SimpleNamespace(answered=nothing)
         session._calls = SimpleNamespace(while_leading=lambda _leader, call: call, error_for=lambda error: error)
         session._new_stream = partial(SimulatedOrderStream, self) if self.product is ExchangeClient else _idle_stream
         session.session_over = partial(self._session_over, session.session_over)

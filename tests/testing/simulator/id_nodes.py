@@ -46,7 +46,9 @@ class SimulatedNode:
         self.feature_levels = self
         self.admission = SimpleNamespace(calls=CallLimits(0, 0))
         clock = SimpleNamespace(deadlines_in_log=list)
-        self.group = SimpleNamespace(commands=services.node.commands, now_ns=process.host.now_ns, clock=clock)
+        self.group = SimpleNamespace(
+            commands=services.node.commands, now_ns=process.host.now_ns, clock=clock, round_trips_s={}
+        )
         self._services = services
         self._network = network
 
@@ -160,6 +162,9 @@ class SimulatedChannels:
 
     def expired(self):
         return None
+
+    def round_trip_s(self, _address):
+        return 0.0
 
     def on_live_connection(self, _address):
         return nullcontext()

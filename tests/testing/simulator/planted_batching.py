@@ -42,7 +42,7 @@ def add_again(driver, numbered):
 
 def join_equal_query(original, batcher, caller):
     """A query takes the answer of an equal one, whose request has already left."""
-    sent = (each for callers in batcher._in_flight.values() for each in callers if isinstance(each, _Query))
+    sent = (each for batch in batcher._in_flight.values() for each in batch.calls if isinstance(each, _Query))
     equal = next((each for each in sent if each.data == caller.data and not each.future.done()), None)
     if equal is None:
         original(batcher, caller)
@@ -65,8 +65,8 @@ BATCHING = (
     bug("the newest caller is sent first", "own calls",
         edited(Batcher.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
     bug("a command that was given up in the queue is sent", "own calls",
-        several(edited(Batcher._next_callers, {"not caller.future.done()": "True"}),
-                edited(BatchedCommands._send, {" if not caller.future.done()": ""})), "not sent", seed=2),
+        several(edited(Batcher._next_batch, {"not call.future.done()": "True"}),
+                edited(BatchedCommands._send_in_session, {" if not call.future.done()": ""})), "not sent", seed=2),
     bug("answers from two entries share a position", "acknowledged commands kept",
         edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
     bug("the answers to a part of a request go to its last queries", "linearizable reads",

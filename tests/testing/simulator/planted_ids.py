@@ -1,9 +1,9 @@
-"""Bugs in gathered calls with request ids, of the library and of the exchange."""
+"""Bugs in batched calls with request ids, of the library and of the exchange."""
 
 from planted_batching import FAILOVERS, failing_over
-from planting import Planted, edited, like
+from planting import Planted, edited, like, several
 
-from matchengine.replication.client.commands.shared_calls import SharedCalls
+from matchengine.replication.client.commands.sessionless import execute_batch
 from matchengine.replication.contracts.levels import REQUEST_TABLES
 from matchengine.replication.server.request_ids import RequestIds as LeaderIds
 from matchengine.replication.sessions import SessionLimits
@@ -25,13 +25,14 @@ LIBRARY = (
     bug("a leader has two commands with one id in flight",
         edited(LeaderIds.execute, {"self._in_flight.get(name)": "None",
                                    "task.add_done_callback(lambda _: self._end(name))": "pass"}), "again|first result"),
-    bug("the results of a shared call go to its callers backwards",
-        edited(SharedCalls._send, {"zip(sent, results,": "zip(reversed(sent), results,"}), "first result|another"),
+    bug("the results of a batch go to its callers backwards",
+        edited(execute_batch, {"zip(sent, results,": "zip(reversed(sent), results,"}), "first result|another"),
 )  # fmt: skip
 
 EXCHANGE = (
     bug("orders overtake a batch with ids that has to be sent again",
-        edited(ExchangeClient._send_batch, {"async with self._sending:": "if True:"}), "after a later call"),
+        several(edited(ExchangeClient._send_batch, {"async with self._sending:": "if True:"}),
+                edited(ExchangeClient._is_blocked, {"type(each) is CallerWithId": "False"})), "after a later call"),
     bug("two calls with one id share a batch",
         edited(ClientIds._prepare, {"by_id.setdefault(caller.id_key,": "by_id.setdefault(caller.contents_key,"}),
         "again|first result"),

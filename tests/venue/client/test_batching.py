@@ -35,6 +35,7 @@ class ScriptedSession:
     def __init__(self):
         self.batches = []
         self.is_open = True
+        self.streams = 1
 
     def begin_call(self):
         pass

@@ -160,7 +160,7 @@ async def test_an_order_that_has_failed_behind_many_batches_is_never_sent(venue,
         sending = [gateway.execute([], key=new_key(number)) for number in range(MAX_MESSAGES)]
         last = gateway.execute(bid("last"))
         await until(lambda: session_of(gateway).in_flight == MAX_MESSAGES)
-        gateway._batcher._callers()[-1].fail(TimeoutError())
+        gateway._batcher._unanswered()[-1].fail(TimeoutError())
         with pytest.raises(NoLeaderError):
             await last
         node.engine.hold = False

@@ -1,29 +1,35 @@
-"""Gathers the calls of concurrent callers into common batches.
+"""Puts the calls of concurrent callers into batches.  This is a client's queue, with its deadlines and its window.
 
-Rules of this file.  What waits at the end of a turn of the event loop is sent together, as long as only few batches
-have no response.  Otherwise it waits for a response, but only until ``MAX_WAIT_S`` after the last batch has left.  A
-full batch does not wait.  Callers are served in the order of their calls.  There is no task and no timer for each
-caller, which would cost more than a small command.
+Rules of this file.  While few batches are in flight, the calls of one turn of the event loop leave together at its end.
+Otherwise they wait for a response, but only until ``MAX_WAIT_S`` after the last batch has left.  A full batch does not
+wait.  Calls are sent in their order, except that a call which can no longer be answered in time is not sent at all.  No
+call has a task or a timer of its own, which would cost more than a small command.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from math import inf
-from sys import maxsize
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.replication.client.pace import Pace, TooLateError
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 
-#: So many batches leave without waiting for company: the client can read one answer while the cluster executes another.
+#: This many batches leave without waiting for more calls, so the client can read one answer while the cluster executes
+#: another.
 PROMPT_BATCHES: Final = 2
 #: With one batch every ``MAX_WAIT_S``, this fills a round trip of 320 ms.
 MAX_IN_FLIGHT: Final = 64
-#: All batches in flight together hold no more calls than this many full ones.
-_MAX_FULL_IN_FLIGHT: Final = 8
+#: The room of this many full batches keeps a nearby node busy.
+FULL_BATCHES: Final = 8
+#: A unary call is answered whole or not at all, and cannot be taken back from the link.  A slow link carries this much
+#: in 6 s.
+MAX_UNARY_BYTES: Final = 384 * 1024
+#: Looking for expired calls takes at most this share of the client's time, however long the queue is.
+_EXPIRY_SHARE: Final = 0.1
 
 T = TypeVar("T")
 
@@ -31,13 +37,22 @@ T = TypeVar("T")
 class Call(Generic[T]):
     """A call that needs ``room`` in a batch.  Its ``future`` gets the result, or TimeoutError after ``timeout_s``."""
 
-    __slots__ = ("deadline_s", "future", "room")
+    __slots__ = ("deadline_s", "future", "is_sent", "room", "timeout_s", "unary_bytes")
 
     def __init__(self, timeout_s: float, room: int = 1) -> None:
         loop = asyncio.get_running_loop()
         self.future: asyncio.Future[T] = loop.create_future()
+        self.timeout_s = timeout_s
         self.deadline_s = loop.time() + timeout_s
         self.room = room
+        #: The call's size if it travels in a unary call, and otherwise 0.
+        self.unary_bytes = 0
+        #: Set by a sender that has to tell a timeout in the queue from a timeout in flight.
+        self.is_sent = False
+
+    def left_s(self, now_s: float) -> float:
+        """The time until the deadline.  A subclass may postpone its deadline here."""
+        return self.deadline_s - now_s
 
     def succeed(self, result: T) -> None:
         """Return ``result`` to the caller, unless it has given up."""
@@ -53,14 +68,38 @@ class Call(Generic[T]):
 C = TypeVar("C", bound=Call[Any])
 
 
+def fail_all(calls: Iterable[Call[Any]], error: Exception) -> None:
+    """Raise ``error`` in each of the callers that has not given up."""
+    for call in calls:
+        call.fail(error)
+
+
+class Window:
+    """How much may be in flight.  This base class knows nothing of the node, and limits only the room of batches."""
+
+    #: The calls that may wait at the node, and those plus the calls that only travel.
+    backlog_calls: float = inf
+    max_calls: float = inf
+    #: The most room in flight, in full batches.
+    max_full_batches: float = FULL_BATCHES
+    #: The node's time for one call.
+    call_s = 0.0
+
+
+class _Batch(NamedTuple, Generic[C]):
+    calls: list[C]
+    #: At most the room of a full batch.
+    room: float
+    unary_bytes: int
+
+
 class Batcher(Generic[C]):
-    """Gives ``send`` the callers that wait, as far as they fit into ``max_room``.
+    """Gives ``send`` the waiting calls in batches of at most ``max_room``, as far as the ``window`` allows.
 
-    ``send`` returns those that have to be sent again, which keep their place before all that wait.
-
-    Batches that queue inside ``send`` would each take a round trip, while their calls could have shared one.  So
-    ``max_in_flight`` must not exceed what ``send`` passes on at once, and no batch follows while it ``is_blocked``.
-    All batches in flight together hold at most ``max_calls()``.
+    ``send`` returns the calls that have to be sent again, which keep their place ahead of all that wait.  Batches that
+    queued inside ``send`` would each take a round trip, although their calls could have shared one.  So
+    ``max_in_flight`` must not exceed what ``send`` passes on at once, and no batch leaves while ``is_blocked`` is true
+    for the calls of the newest one.  For ``route`` see :class:`Pace`.
     """
 
     def __init__(
@@ -70,54 +109,54 @@ class Batcher(Generic[C]):
         max_room: float,
         max_in_flight: int = MAX_IN_FLIGHT,
         prompt_batches: int = PROMPT_BATCHES,
-        is_blocked: Callable[[], bool] = lambda: False,
-        max_calls: Callable[[], int] = lambda: maxsize,
+        is_blocked: Callable[[list[C]], bool] = lambda _calls: False,
+        window: Window | None = None,
+        route: Callable[[], object] = lambda: None,
     ) -> None:
-        self._send_together = send
+        self._send_batch = send
+        self._max_room = max_room
         self._max_in_flight = min(max_in_flight, MAX_IN_FLIGHT)
         self._prompt_batches = prompt_batches
         self._is_blocked = is_blocked
-        self._max_calls = max_calls
-        self._max_room = max_room
+        self._window = window or Window()
+        self._pace = Pace(route)
         self._waiting: deque[C] = deque()
-        #: How much of a batch those need.
-        self._needed = 0
-        self._in_flight: dict[asyncio.Task[None], list[C]] = {}
-        #: How much room those batches take, each at most that of a full one.
-        self._room_in_flight = 0.0
+        self._waiting_room = 0
+        self._in_flight: dict[asyncio.Task[None], _Batch[C]] = {}
         self._calls_in_flight = 0
-        #: How many of those tasks have not begun to run.
+        self._room_in_flight = 0.0
+        self._unary_bytes_in_flight = 0
+        #: The number of batches whose tasks have not begun to run.
         self._starting = 0
         self._is_sending_soon = False
-        self._last_sent_s = -inf
-        #: Runs out when the callers have waited long enough for company.  It is kept until the next batch leaves.
+        #: When the next batch has waited long enough.  The timer for that time is kept until the batch leaves.
+        self._due_s = -inf
         self._wait_timer: asyncio.TimerHandle | None = None
         self._has_waited = False
-        #: One for all callers.  It exists only while there are any.
+        #: One timer for the deadlines of all calls.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
         self._timer_s = inf
 
     @property
     def has_waiting(self) -> bool:
-        """Whether there are callers that ``send`` has not got yet."""
+        """Whether there are calls that ``send`` has not got yet."""
         return bool(self._waiting or self._starting)
 
-    def add(self, caller: C) -> None:
-        """Queue a caller; one that needs more than ``max_room`` is sent alone.
+    def add(self, call: C) -> None:
+        """Queue a call; one that needs more than ``max_room`` is sent alone.
 
         Cancel its future to give up: a call that has not been sent yet is dropped.
         """
-        self._waiting.append(caller)
-        self._needed += caller.room
+        self._waiting.append(call)
+        self._waiting_room += call.room
         if not self._is_sending_soon:
             self._send_soon()
-        if caller.deadline_s < self._timer_s:
-            self._set_timer(caller.deadline_s)
+        if call.deadline_s < self._timer_s:
+            self._set_timer(call.deadline_s)
 
     async def stop(self, error: MatchEngineError) -> None:
-        """Fail all callers, and return when nothing is being sent any more."""
-        for caller in self._callers():
-            caller.fail(error)
+        """Fail all calls, and return when nothing is being sent any more."""
+        fail_all(self._unanswered(), error)
         self._set_timer(inf)
         self._end_wait()
         if tasks := [*self._in_flight]:
@@ -125,7 +164,7 @@ class Batcher(Generic[C]):
                 task.cancel()
             await asyncio.wait(tasks)
 
-    # --- batches ---------------------------------------------------------------------------
+    # --- when a batch leaves ---------------------------------------------------------------
 
     def _send_soon(self) -> None:
         """Send at the end of this turn of the event loop, after all callers that are about to run."""
@@ -139,17 +178,24 @@ class Batcher(Generic[C]):
         in_flight = len(self._in_flight)
         if not in_flight:
             return True
-        is_due = in_flight < self._prompt_batches or self._has_waited or self._needed >= self._max_room
+        is_due = in_flight < self._prompt_batches or self._has_waited or self._waiting_room >= self._max_room
         if not is_due or in_flight >= self._max_in_flight:
             return False
-        if self._calls_in_flight + min(len(self._waiting), self._max_room) > self._max_calls():
+        window = self._window
+        calls = self._calls_in_flight + min(len(self._waiting), self._max_room, window.backlog_calls)
+        room = self._room_in_flight + min(self._waiting_room, self._max_room)
+        if calls > window.max_calls or room > window.max_full_batches * self._max_room:
             return False
-        room = self._room_in_flight + min(self._needed, self._max_room)
-        return room <= _MAX_FULL_IN_FLIGHT * self._max_room and not self._is_blocked()
+        # The rest of the window is for calls that travel.  If they left at once, they would queue at the node together.
+        is_beyond_backlog = calls > window.backlog_calls or room > FULL_BATCHES * self._max_room
+        if is_beyond_backlog and not self._has_waited:
+            return False
+        newest = next(reversed(self._in_flight.values()))
+        return room <= self._pace.max_load(self._waiting[0].timeout_s) and not self._is_blocked(newest.calls)
 
     def _begin_wait(self) -> None:
         if self._wait_timer is None and len(self._in_flight) < self._max_in_flight:
-            self._wait_timer = asyncio.get_running_loop().call_at(self._last_sent_s + MAX_WAIT_S, self._send_after_wait)
+            self._wait_timer = asyncio.get_running_loop().call_at(self._due_s, self._send_after_wait)
 
     def _send_after_wait(self) -> None:
         self._has_waited = True
@@ -161,62 +207,82 @@ class Batcher(Generic[C]):
             self._wait_timer = None
             self._has_waited = False
 
-    def _room_of(self, callers: list[C]) -> float:
-        return min(sum([caller.room for caller in callers]), self._max_room)
+    # --- batches ---------------------------------------------------------------------------
 
     def _send(self) -> None:
         self._is_sending_soon = False
-        loop = asyncio.get_running_loop()
-        while self._waiting and self._may_send() and (callers := self._next_callers()):
-            self._starting += 1
-            self._room_in_flight += self._room_of(callers)
-            self._calls_in_flight += len(callers)
-            self._last_sent_s = loop.time()
-            self._end_wait()
-            task = loop.create_task(self._execute(callers))
-            self._in_flight[task] = callers
-            task.add_done_callback(self._end_batch)
+        now_s = asyncio.get_running_loop().time()
+        while self._waiting and self._may_send() and (batch := self._next_batch(now_s)).calls:
+            self._begin_batch(batch, now_s)
         if self._waiting:
             self._begin_wait()
         if not self._in_flight:
             self._starting = 0  # a task may have been cancelled before it began
             self._set_timer(inf)
+            self._pace.forget()
 
-    def _next_callers(self) -> list[C]:
-        """The callers that are sent together, without those that have given up."""
-        callers: list[C] = []
-        room = self._max_room
-        max_calls = self._max_calls()
-        while self._waiting and len(callers) < max_calls and (self._waiting[0].room <= room or not callers):
-            caller = self._waiting.popleft()
-            self._needed -= caller.room
-            if not caller.future.done():
-                callers.append(caller)
-                room -= caller.room
-        return callers
+    def _next_batch(self, now_s: float) -> _Batch[C]:
+        """Take the next calls from the queue, without those that were given up or would be answered too late."""
+        waiting = self._waiting
+        timeout_s = waiting[0].timeout_s
+        needed_s = self._pace.needed_s(timeout_s)
+        max_room = min(self._max_room, self._pace.max_load(timeout_s))
+        max_bytes = MAX_UNARY_BYTES - self._unary_bytes_in_flight
+        max_calls = self._window.backlog_calls
+        calls: list[C] = []
+        room = 0
+        unary_bytes = 0
+        while waiting and len(calls) < max_calls:
+            call = waiting[0]
+            is_full = calls and room + call.room > max_room
+            is_link_full = call.unary_bytes and unary_bytes + call.unary_bytes > max_bytes
+            if is_full or (is_link_full and (calls or self._unary_bytes_in_flight)):
+                break
+            waiting.popleft()
+            self._waiting_room -= call.room
+            if needed_s and call.left_s(now_s) < needed_s:
+                call.fail(TooLateError())
+            if not call.future.done():
+                calls.append(call)
+                room += call.room
+                unary_bytes += call.unary_bytes
+        return _Batch(calls, min(room, self._max_room), unary_bytes)
 
-    async def _execute(self, callers: list[C]) -> None:
+    def _begin_batch(self, batch: _Batch[C], now_s: float) -> None:
+        self._starting += 1
+        self._calls_in_flight += len(batch.calls)
+        self._room_in_flight += batch.room
+        self._unary_bytes_in_flight += batch.unary_bytes
+        self._pace.began(batch, now_s, self._room_in_flight)
+        # While the node works on this batch, another one would only wait there.
+        self._due_s = now_s + max(MAX_WAIT_S, len(batch.calls) * self._window.call_s)
+        self._end_wait()
+        task = asyncio.get_running_loop().create_task(self._execute(batch.calls))
+        self._in_flight[task] = batch
+        task.add_done_callback(self._end_batch)
+
+    async def _execute(self, calls: list[C]) -> None:
         self._starting -= 1
         try:
-            again = await self._send_together(callers)
+            again = await self._send_batch(calls)
         except Exception as error:  # noqa: BLE001 - the callers raise it
-            for caller in callers:
-                caller.fail(error)
+            fail_all(calls, error)
         else:
             self._waiting.extendleft(reversed(again))
-            self._needed += sum(caller.room for caller in again)
+            self._waiting_room += sum(call.room for call in again)
 
     def _end_batch(self, task: asyncio.Task[None]) -> None:
         """Free the batch's place.  The task cannot do that itself: an eager one may end before it has the place."""
-        callers = self._in_flight.pop(task)
-        self._room_in_flight -= self._room_of(callers)
-        self._calls_in_flight -= len(callers)
+        batch = self._in_flight.pop(task)
+        self._calls_in_flight -= len(batch.calls)
+        self._room_in_flight -= batch.room
+        self._unary_bytes_in_flight -= batch.unary_bytes
+        self._pace.ended(batch, asyncio.get_running_loop().time())
         if task.cancelled():  # gRPC cancels the calls of a channel that is closed
-            for caller in callers:
-                caller.fail(StoppedError("the client was closed"))
+            fail_all(batch.calls, StoppedError("the client was closed"))
         self._send()
 
-    # --- time limits -----------------------------------------------------------------------
+    # --- deadlines -------------------------------------------------------------------------
 
     def _set_timer(self, due_s: float) -> None:
         if self._timer is not None:
@@ -225,17 +291,20 @@ class Batcher(Generic[C]):
         self._timer_s = due_s
 
     def _expire(self) -> None:
-        """Fail the callers whose time is up, and look again when the next one's is."""
-        now_s = asyncio.get_running_loop().time()
-        for caller in self._callers():
-            if caller.deadline_s <= now_s:
-                caller.fail(TimeoutError())
+        """Fail the calls whose time is up, and look again when the next one's is."""
+        clock = asyncio.get_running_loop().time
+        now_s = clock()
+        next_s = inf
+        for call in self._unanswered():
+            if (left_s := call.left_s(now_s)) <= 0:
+                call.fail(TimeoutError())
+            else:
+                next_s = min(next_s, left_s)
         # Without a leader, callers that give up and try again would otherwise fill the queue.
-        self._waiting = deque(caller for caller in self._waiting if not caller.future.done())
-        self._needed = sum(caller.room for caller in self._waiting)
-        self._set_timer(min((caller.deadline_s for caller in self._callers()), default=inf))
+        self._waiting = deque(call for call in self._waiting if not call.future.done())
+        self._waiting_room = sum(call.room for call in self._waiting)
+        self._set_timer(now_s + max(next_s, (clock() - now_s) / _EXPIRY_SHARE))
 
-    def _callers(self) -> list[C]:
-        """All callers that wait."""
-        sent = [caller for callers in self._in_flight.values() for caller in callers]
-        return [caller for caller in (*sent, *self._waiting) if not caller.future.done()]
+    def _unanswered(self) -> list[C]:
+        sent = [call for batch in self._in_flight.values() for call in batch.calls]
+        return [call for call in (*sent, *self._waiting) if not call.future.done()]

@@ -5,17 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
+from functools import partial
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import grpc
 
 from matchengine.errors import RefusedError, SessionRefusedError, StoppedError
-from matchengine.replication.client.commands.machine_commands import BatchedCommands, BatchingStream
+from matchengine.replication.client.commands.machine_commands import BatchedCommands, BatchingStream, CommandCall
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
 from matchengine.replication.client.commands.session_client import SessionClient
-from matchengine.replication.client.commands.shared_calls import SharedCalls
-from matchengine.replication.client.commands.single_commands import error_of, until_answered
+from matchengine.replication.client.commands.sessionless import SessionlessCall, error_of, until_answered
+from matchengine.replication.client.commands.window import CommandWindow
 from matchengine.replication.client.nodes.channel_pool import TlsPath
 from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.replication.client.reads.node_loop import ReadsInTurn
@@ -38,13 +39,13 @@ class MachineWire:
     """Commands as opaque bytes, over ``Machine.ApplyStream``."""
 
     def open(self, channel: grpc.aio.Channel) -> Any:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return MachineStub(channel).ApplyStream()
 
     def request(
         self, session_id: int, sequence: int, acknowledged: int, command: bytes, position: int
     ) -> pb.ApplyRequest:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return pb.ApplyRequest(
             session_id=session_id,
             sequence=sequence,
@@ -55,15 +56,15 @@ class MachineWire:
         )
 
     def command_bytes(self, command: bytes) -> int:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return len(command)
 
     def size(self, response: pb.ApplyResponse) -> int:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return len(response.answer)
 
     def rest(self, response: pb.ApplyResponse, known: int) -> pb.ApplyResponse:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         response.answer = response.answer[known:]
         return response
 
@@ -72,12 +73,12 @@ class MachineWire:
         return response.answer
 
     def assembly(self) -> _Bytes:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return _Bytes()
 
 
 class _Bytes:
-    """See :class:`matchengine.replication.client.commands.session.Assembly`."""
+    """See :class:`matchengine.replication.client.commands.tickets.Assembly`."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []
@@ -113,13 +114,12 @@ class Client(SessionClient[bytes, bytes]):
         window: int = WINDOW,
         tls: TlsPath = "",
     ) -> None:
+        self._window = CommandWindow(lambda: self.channels.round_trip_s(self.session.leader))
+        new_stream = partial(BatchingStream, self._window)
         super().__init__(
-            MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls, new_stream=BatchingStream
+            MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls, new_stream=new_stream
         )
-        self._commands = BatchedCommands(self.session, window)
-        self._id_calls = SharedCalls(self._execute)
-        #: Each command with an id counts as a call, and more at a time would only get the client's calls refused.
-        self._id_window = asyncio.Semaphore(window)
+        self._commands = BatchedCommands(self.session, self._execute, self._window, window)
         reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
         self._queries = BatchedQueries(QueryCalls(reads, lambda: self.session.leader))
         self._watches = ClientWatches()
@@ -164,52 +164,44 @@ class Client(SessionClient[bytes, bytes]):
     async def apply(self, command: bytes, *, request_id: str | None = None) -> bytes:
         """Execute one command exactly once, and return the machine's answer.
 
-        Raises UnknownOutcomeError on a timeout; the command may still take effect.  For ``request_id`` see
-        :meth:`MachineClient.apply`.
+        Raises UnknownOutcomeError on a timeout; the command may still take effect, unless the error is a NotSentError.
+        For ``request_id`` see :meth:`MachineClient.apply`.
         """
         if request_id is not None:
             return await self._apply_with_id(command, request_id)
         self.check(command)
         self.session.begin_call()
-        call = self._commands.add(command, self.timeout_s)
+        call = CommandCall(command, self.timeout_s)
         try:
-            return await call.future
-        except TimeoutError:
-            raise self._no_answer(is_sent=call.is_sent) from None
+            return await self._commands.add(call)
+        except TimeoutError as error:
+            raise self._no_answer(error, call.is_sent) from None
 
     async def _apply_with_id(self, command: bytes, request_id: str, normal_form: bytes = b"") -> bytes:
         self.check(command)
         check_request_id(request_id)
-        clock = asyncio.get_running_loop().time
-        deadline_s = clock() + self.timeout_s
-        if not self.session.is_open:
-            try:
-                async with asyncio.timeout_at(deadline_s):
-                    await self.session.until_open()
-            except TimeoutError:
-                raise self._no_answer(is_sent=False) from None
         self.session.begin_call()
         request = pb.ExecuteRequest(command=command, request_id=request_id, normal_form=normal_form)
-
-        async def attempt() -> bytes:
-            async with self._id_window:
-                return await self._id_calls.execute(request)
-
-        return await until_answered(attempt, deadline_s - clock(), has_id=True)
+        call = SessionlessCall(request, self.timeout_s)
+        return await until_answered(call, self._commands.add, self._no_answer, has_id=True)
 
     async def _execute(self, make_request: Callable[[], pb.ExecuteRequest]) -> pb.ExecuteResponse:
         async def execute(leader: str) -> pb.ExecuteResponse:
             stub = MachineStub(self.channels.get(leader))
             response: pb.ExecuteResponse = await stub.Execute(make_request(), timeout=self.timeout_s)
+            self.nodes.answered(leader)
             return response
 
         try:
-            return await self.session.call_leader(execute)
+            response = await self.session.call_leader(execute)
         except grpc.aio.AioRpcError as error:
             raise error_of(error) from error
+        if response.window:  # before 0.11.0, a leader does not tell what commands with ids cost
+            self._window.learn(response)
+        return response
 
     async def _submit(
-        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
+        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float
     ) -> asyncio.Future[bytes]:
         self.session.begin_call()
         if self._commands.has_waiting:

@@ -60,7 +60,7 @@ logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
 
-def _timer_for(machine: StateMachine) -> StepTimer:
+def _timer_for(machine: StateMachine, probes: LinkProbes) -> StepTimer:
     """A timer for the commands of a user's machine.  The exchange limits the work in each step, and needs none."""
     is_program = machine.is_program if isinstance(machine, SessionMachine) else not isinstance(machine, ContextFree)
     if not is_program:
@@ -68,7 +68,7 @@ def _timer_for(machine: StateMachine) -> StepTimer:
     # Not the loop's clock, which may stand still during a turn.
     timer = StepTimer(perf_counter, RUNNING_LOOP.later)
     if isinstance(machine, SessionMachine):
-        machine.time_commands(timer, CommandCosts(perf_counter))
+        machine.time_commands(timer, CommandCosts(perf_counter, lambda: probes.commit_s))
     return timer
 
 
@@ -90,7 +90,7 @@ class Group:
         self.probes = LinkProbes(self)
         measurements = Measurements()
         self.measurements = measurements if config.metrics else None
-        self.step_timer = _timer_for(machine)
+        self.step_timer = _timer_for(machine, self.probes)
         if isinstance(machine, SessionMachine):  # even without metrics, because replicas are compared
             self.context = machine.context
             machine = MeasuredMachine(machine, measurements, self._before_snapshot)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
+from collections.abc import Sequence
 from typing import Final
 
 import grpc
@@ -26,6 +27,8 @@ _INTERVAL_S: Final = 2.0
 _TIMEOUT_S: Final = 3.0
 #: The round trip is the minimum of this many probes, because a busy process answers some of them late.
 _SAMPLES: Final = 4
+#: The round trip to a majority takes fewer probes, because commands queue up until the windows follow a longer one.
+_COMMIT_SAMPLES: Final = 2
 #: A link is closed only after this many rounds without use, so that its calls can finish first.
 _UNUSED_ROUNDS: Final = 15
 
@@ -36,6 +39,8 @@ class LinkProbes:
     def __init__(self, node: LocalMember) -> None:
         self._node = node
         self._samples: dict[ServerId, deque[float]] = {}
+        #: The round trip to a majority of the voters, or 0 while too few of them answer.
+        self.commit_s = 0.0
 
     @property
     def round_trips_s(self) -> dict[ServerId, float]:
@@ -62,6 +67,13 @@ class LinkProbes:
         with_bulk = others if self._node.config.engine == BackendName.MATCHENGINE else []
         bulk_probes = [self._probe(server, self._node.links.to(server).bulk) for server in with_bulk]
         await asyncio.gather(*map(self._measure, others), *bulk_probes)
+        self.commit_s = self._round_trip_to_majority_s(configuration.voters())
+
+    def _round_trip_to_majority_s(self, voters: Sequence[ServerId]) -> float:
+        answering = [[*self._samples[voter]] for voter in voters if voter in self._samples]
+        round_trips_s = sorted([0.0, *(min(samples[-_COMMIT_SAMPLES:]) for samples in answering)])
+        majority = len(voters) // 2 + 1
+        return round_trips_s[majority - 1] if len(round_trips_s) >= majority else 0.0
 
     async def _measure(self, server: Server) -> None:
         channel = self._node.links.to(server).urgent

@@ -18,6 +18,7 @@ from matchengine.replication.machines.machine import MALFORMED
 from matchengine.replication.server.checks import check_numbering, require_at_most
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.sessions import MAX_COMMAND_BYTES, SESSION_OK, SessionAnswer, decode_answer
+from matchengine.replication.sessions.costs import CommandCost
 from matchengine.util.answers import size_of, whole
 from matchengine.v1.machine_pb2 import ApplyRequest, ApplyResponse
 
@@ -78,7 +79,7 @@ class AppliedCommands:
 
     def window_of(self, request: ApplyRequest) -> int:
         """How many commands the request's session may have in flight; 0 for any number."""
-        return self._machine.window_of(request.session_id)
+        return self._machine.cost_of(request.session_id).window
 
     def _checked(self, command: bytes) -> bytes:
         require_at_most("command", len(command), MAX_COMMAND_BYTES, "bytes")
@@ -101,7 +102,8 @@ class AppliedCommands:
             failure = outcome.failure
         # Below that level each command is an entry, and a node would apply hundreds of them without a pause.
         takes_further = request.takes_further and self._machine.levels.library >= GROUPED_COMMANDS
-        for response in _responses(request, replies, takes_further=takes_further, window=self.window_of(request)):
+        cost = self._machine.cost_of(request.session_id)
+        for response in _responses(request, replies, takes_further=takes_further, cost=cost):
             yield response
         if failure is not None:
             raise failure
@@ -120,7 +122,7 @@ class AppliedCommands:
 
 
 def _responses(
-    request: ApplyRequest, replies: Sequence[SessionAnswer], *, takes_further: bool, window: int
+    request: ApplyRequest, replies: Sequence[SessionAnswer], *, takes_further: bool, cost: CommandCost
 ) -> Iterator[ApplyResponse]:
     answered = 0
     while answered < len(replies):
@@ -138,7 +140,9 @@ def _responses(
                 more=more,
                 takes_further=takes_further,
                 further=() if more else further,
-                window=window,
+                window=cost.window,
+                execute_s=cost.execute_s,
+                commit_s=cost.commit_s,
             )
         answered += 1 + len(further)
 

@@ -28,6 +28,7 @@ from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
+from matchengine.replication.sessions.costs import CommandCost, window_for
 from matchengine.v1 import machine_pb2
 from matchengine.v1.machine_pb2_grpc import MachineServicer, add_MachineServicer_to_server
 
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 SERVICE: Final = "matchengine.v1.Machine"
+#: About what a leader spends on a request id, which is not in the machine's measured time and often far exceeds it.
+_REQUEST_ID_S: Final = 0.0004
 
 #: Raises InvalidArgumentError for a command that must not get into the log.  A machine that stops at
 #: commands of a newer layout needs one, or any client could stop the whole cluster.  A ``Machine`` needs
@@ -87,7 +90,11 @@ class MachineService(MachineServicer):
     @unary
     async def Execute(self, request: machine_pb2.ExecuteRequest) -> machine_pb2.ExecuteResponse:
         """Execute each of a client's commands once for its request id."""
-        return await execute_all(request, self._execute_with_id, self._node.admission.calls)
+        identity = CALLER.get()
+        response = await execute_all(request, self._execute_with_id, self._node.admission.calls)
+        cost = self.own_commands.cost_of(identity)
+        execute_s = cost.execute_s + _REQUEST_ID_S
+        return _with_cost(response, CommandCost(execute_s, cost.commit_s, window_for(execute_s, cost.commit_s)))
 
     async def _execute_with_id(self, request: machine_pb2.ExecuteRequest) -> bytes:
         check_request_id(request.request_id)
@@ -103,8 +110,7 @@ class MachineService(MachineServicer):
     async def Forward(self, forwarded: machine_pb2.ForwardRequest) -> machine_pb2.ExecuteResponse:
         """Execute the commands of a follower's program as if their callers had called this node."""
         response = await execute_all(forwarded, self._execute_forwarded, self._node.admission.calls)
-        response.window = self.own_commands.window
-        return response
+        return _with_cost(response, self.own_commands.cost_of())
 
     async def _execute_forwarded(self, forwarded: machine_pb2.ForwardRequest) -> bytes:
         self._check(forwarded.request.command)
@@ -163,6 +169,13 @@ class MachineService(MachineServicer):
         name = type(self._inner).__name__
         logger.error("%(machine)s.%(method)s failed", {"machine": name, "method": method}, exc_info=error)
         return RefusedError(f"query: {name} raised {type(error).__name__}: {error}")
+
+
+def _with_cost(response: machine_pb2.ExecuteResponse, cost: CommandCost) -> machine_pb2.ExecuteResponse:
+    response.execute_s = cost.execute_s
+    response.commit_s = cost.commit_s
+    response.window = cost.window
+    return response
 
 
 def machine_group(check: CommandCheck = accept_any) -> AddServices:

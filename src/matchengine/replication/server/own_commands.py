@@ -16,6 +16,7 @@ from matchengine.replication.server.own_session import CLIENT_NAME, OwnSession
 from matchengine.replication.server.request_ids import RequestIds
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
+from matchengine.replication.sessions.costs import CommandCost
 from matchengine.replication.sessions.keyed import KEY_SIZE
 from matchengine.util.answers import whole
 from matchengine.v1.machine_pb2 import ExecuteRequest
@@ -45,10 +46,14 @@ class OwnCommands:
             raise TypeError(f"machine: {name} is not a matchengine.Machine; send its bytes through Node.client()")
         return self._machine.codec
 
-    @property
-    def window(self) -> int:
-        """How many commands a follower's program may have in flight; 0 for any number."""
-        return self._sessions[CLIENT_NAME].window
+    def cost_of(self, client_name: str = CLIENT_NAME) -> CommandCost:
+        """What the commands cost that were executed under this name."""
+        return self._session_of(client_name).cost
+
+    def _session_of(self, client_name: str) -> OwnSession:
+        if client_name not in self._sessions:
+            self._sessions[client_name] = OwnSession(self._node, client_name)
+        return self._sessions[client_name]
 
     def request_for(self, command: object, request_id: str | None) -> ExecuteRequest:
         """A command of the node's program as any leader can :meth:`execute` it."""
@@ -76,9 +81,7 @@ class OwnCommands:
         """The machine's answer to one command, in whose entry the machine finds ``client_name``."""
         payload = request.command
         self.check(payload)
-        if client_name not in self._sessions:
-            self._sessions[client_name] = OwnSession(self._node, client_name)
-        session = self._sessions[client_name]
+        session = self._session_of(client_name)
         if request.HasField("request_id"):
             normal_form = request.normal_form or payload
             answer = await self._request_ids.execute(session, request.request_id, payload, normal_form)

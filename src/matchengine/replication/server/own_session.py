@@ -23,6 +23,7 @@ from matchengine.replication.sessions import (
     decode_answer,
     open_envelope,
 )
+from matchengine.replication.sessions.costs import CommandCost
 from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
 from matchengine.util.shielding import shield
 
@@ -47,9 +48,9 @@ class OwnSession:
         self._has_failed = False
 
     @property
-    def window(self) -> int:
-        """See :meth:`SessionMachine.window_of`."""
-        return self._machine.window_of(self._id)
+    def cost(self) -> CommandCost:
+        """See :meth:`SessionMachine.cost_of`."""
+        return self._machine.cost_of(self._id)
 
     async def open(self) -> None:
         """Make the session usable, unless it is; raises NotLeaderError on a follower."""

@@ -49,7 +49,7 @@ from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT, REFUSA
 from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
 from matchengine.replication.raft.types import Configuration, Entry
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
-from matchengine.replication.sessions.costs import CommandCosts
+from matchengine.replication.sessions.costs import CommandCost, CommandCosts
 from matchengine.replication.sessions.deadlines import TIMED, split_deadline
 from matchengine.replication.sessions.envelopes import (
     ENVELOPE,
@@ -201,12 +201,12 @@ class SessionMachine:
         session = self._table.sessions.get(session_id)
         return None if session is None else session.name
 
-    def window_of(self, session_id: int) -> int:
-        """How many commands a session may have in flight; 0, which means no limit, if their costs are not measured."""
+    def cost_of(self, session_id: int) -> CommandCost:
+        """What a session's commands cost; all zeros, which means no limit to its window, if costs are not measured."""
         if self._costs is None:
-            return 0
+            return CommandCost()
         session = self._table.sessions.get(session_id)
-        return self._costs.window_of(0 if session is None else session.number)
+        return self._costs.cost_of(0 if session is None else session.number)
 
     def count_of(self, identity: str) -> int:
         """How many open sessions belong to the client with this identity, such as ``trader alice``."""

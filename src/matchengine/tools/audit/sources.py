@@ -14,8 +14,8 @@ import grpc
 import msgspec
 
 from matchengine.errors import MatchEngineError
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.backup import backup_sources
-from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.grpc_calls import failure_text
 from matchengine.replication.storage.backup_file import read_header, unpack_files

@@ -16,7 +16,7 @@ import grpc
 
 from matchengine.cluster.processes import PROGRAM, ChildProcess, node_command
 from matchengine.errors import ClusterError, MatchEngineError
-from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName

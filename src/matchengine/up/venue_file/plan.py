@@ -23,7 +23,7 @@ from matchengine.exchange.levels import ACCOUNT_FEES, BALANCES, FUTURES, MORE_SO
 from matchengine.gateways.web.desk.names import put_name, read_names
 from matchengine.gateways.web.server.keys import issue_key, put_key, read_keys, revoked_keys
 from matchengine.gateways.web.server.signatures import ApiKey
-from matchengine.replication.client.admin.operations import at_leader
+from matchengine.replication.client.admin import at_leader
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.up.traders.agents import AGENTS
 from matchengine.up.venue_file.contest import contest_warnings

@@ -477,6 +477,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
             raise RefusedError(f"{method}: a request of {size} bytes is above the limit of {_MAX_CALL_BYTES}")
         response_type = GetMessageClass(service.methods_by_name[method].output_type)
         call = MethodCall(f"/{service.full_name}/{method}", request, response_type, self._stand_in())
+        deadline_s = asyncio.get_running_loop().time() + self.timeout_s
         is_sent = False
 
         def on_queued(is_queued: bool) -> None:
@@ -484,10 +485,10 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
             is_sent = is_queued
 
         try:
-            async with asyncio.timeout(self.timeout_s):
-                response = await self.session.call(cast("Batch", call), on_queued)
-        except TimeoutError:
-            raise self._no_answer(is_sent=is_sent, hint=timeout_hint) from None
+            async with asyncio.timeout_at(deadline_s):
+                response = await self.session.call(cast("Batch", call), on_queued, deadline_s)
+        except TimeoutError as timeout:
+            raise self._no_answer(timeout, is_sent=is_sent, hint=timeout_hint) from None
         return call.response_in(response.call)
 
     def _stand_in(self) -> bytes | None:

@@ -35,17 +35,14 @@ class Caller(Call[list[R]]):
     ``timeout_s``.
     """
 
-    __slots__ = ("commands", "first", "is_sent", "reports", "timeout_s", "window")
+    __slots__ = ("commands", "first", "reports", "window")
 
     def __init__(self, commands: Sequence[pb.Command], window: Window | None, timeout_s: float, first: int = 0) -> None:
         super().__init__(timeout_s, room=len(commands))
         self.commands = commands
         self.first = first
-        self.timeout_s = timeout_s
         self.window = window
         self.reports: list[R] = []
-        #: Set by a sender that tells a timeout in the queue from a timeout in flight.
-        self.is_sent = False
         for command in commands:
             self.room += command.HasField("session") + command.HasField("conditions") + bool(command.trader)
             self.room += command.HasField("futures")

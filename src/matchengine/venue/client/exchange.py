@@ -22,7 +22,7 @@ from matchengine.errors import (
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_ORDERS
 from matchengine.exchange.levels import KEPT_CHOICES
-from matchengine.replication.client.batching import Batcher
+from matchengine.replication.client.batching import Batcher, fail_all
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, Prepared
 from matchengine.replication.client.contracts import ATTEMPT_S
@@ -141,7 +141,11 @@ class ExchangeClient(FuturesClient):
         #: nothing follows it until its response has come.
         self._sending = asyncio.Lock()
         self._batcher = Batcher[Caller[pb.Report]](
-            self._send_batch, max_room=MAX_BATCHED, max_in_flight=window, is_blocked=self._sending.locked
+            self._send_batch,
+            max_room=MAX_BATCHED,
+            max_in_flight=window,
+            is_blocked=self._is_blocked,
+            route=lambda: self.session.streams,
         )
         self.session.is_self_renewing = True
         if recv_window_s is not None:
@@ -189,6 +193,10 @@ class ExchangeClient(FuturesClient):
             await self._complete(response.reports, command)
         return response
 
+    def _is_blocked(self, newest: list[Caller[pb.Report]]) -> bool:
+        """Whether another batch would have to wait for ``_sending``, which the ``newest`` may not have taken yet."""
+        return self._sending.locked() or any(type(each) is CallerWithId and not each.future.done() for each in newest)
+
     async def _send_batch(self, callers: list[Caller[pb.Report]]) -> tuple[()]:
         """Send the callers in order; neighbours share a batch if they all have a request id, or none has."""
         responses = []
@@ -202,19 +210,19 @@ class ExchangeClient(FuturesClient):
                     elif response := await self.session.submit_when_ready(partial(self._prepare, neighbours)):
                         responses.append((neighbours, response))
                 except MatchEngineError as error:
-                    _fail(neighbours, error)
+                    fail_all(neighbours, error)
         for neighbours, response in responses:
             try:
                 await response
             except MatchEngineError as error:
-                _fail(neighbours, error)
+                fail_all(neighbours, error)
         return ()
 
     def _prepare(self, callers: list[Caller[pb.Report]]) -> Prepared[Batch] | None:
         """The batch of the callers that still wait, with the earliest of their deadlines."""
         if self._recv_window_s is not None:
             # One late caller would make the whole batch late.
-            _fail([caller for caller in callers if caller.is_late()], too_late())
+            fail_all([caller for caller in callers if caller.is_late()], too_late())
         callers = [caller for caller in callers if not caller.future.done()]
         if not callers:
             return None
@@ -247,7 +255,7 @@ class ExchangeClient(FuturesClient):
     def _take(self, recipients: Recipients[pb.Report], response: pb.SubmitResponse) -> None:
         """Take the next slice of the response to a batch."""
         if response.status == SESSION_STATUS_LATE:
-            _fail(recipients.callers, too_late())
+            fail_all(recipients.callers, too_late())
             return
         if self._is_full:
             add_log_position(response)
@@ -310,8 +318,8 @@ class ExchangeClient(FuturesClient):
                 caller: Caller[pb.Report] = Caller(commands[start : start + most], window, self.timeout_s, start)
                 self._batcher.add(caller)
                 reports += await caller.future
-        except TimeoutError:
-            raise self._no_answer(is_sent=caller.is_sent or start > 0) from None
+        except TimeoutError as timeout:
+            raise self._no_answer(timeout, is_sent=caller.is_sent or start > 0) from None
         except DeadlineError as error:
             if start:
                 text = f"the first {start} commands were executed; the others missed their window, and never will be"
@@ -328,8 +336,8 @@ class ExchangeClient(FuturesClient):
         self._batcher.add(caller)
         try:
             reports = await caller.future
-        except TimeoutError:
-            raise self._no_answer(is_sent=caller.is_sent) from None
+        except TimeoutError as timeout:
+            raise self._no_answer(timeout, is_sent=caller.is_sent) from None
         await self._complete(reports, commands)
         return reports
 
@@ -553,11 +561,6 @@ class ExchangeClient(FuturesClient):
     async def _leader_status(self, timeout_s: float) -> StatusResponse | None:
         """None if the leader does not answer."""
         return await self.session.ask_leader(lambda at: self._wire.read_leader(self.channels.get(at), timeout_s))
-
-
-def _fail(callers: Sequence[Caller[pb.Report]], error: MatchEngineError) -> None:
-    for caller in callers:
-        caller.fail(error)
 
 
 def _for_account(command: pb.Command, account: int) -> pb.Command:

@@ -101,12 +101,16 @@ class GatewayClient:
         self._client: _Session | None = None
         # A second batch could overtake a request that has to be sent again.  So under load, a request waits for up to
         # one round trip before its own begins.
-        self._batcher = Batcher(self._send, max_room=inf, max_in_flight=1)
+        self._batcher = Batcher(self._send, max_room=inf, max_in_flight=1, route=self._route)
 
     @property
     def leader(self) -> str:
         """The address of the leader that was found last, or ``""``."""
         return "" if self._client is None else self._client.session.leader
+
+    def _route(self) -> object:
+        """Changes with each new session, and with each new stream of a session."""
+        return None if self._client is None else (id(self._client), self._client.session.streams)
 
     @property
     def level(self) -> int:

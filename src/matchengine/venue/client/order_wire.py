@@ -37,7 +37,7 @@ class TimedBatch(NamedTuple):
 
 
 class MethodCall(NamedTuple):
-    """See :class:`matchengine.replication.client.commands.session.UnaryCall`; ``method`` is ``/SERVICE/METHOD``."""
+    """See :class:`matchengine.replication.client.commands.unary_calls.UnaryCall`; ``method`` is ``/SERVICE/METHOD``."""
 
     method: str
     request: Any
@@ -112,13 +112,13 @@ class OrderWire:
         return status
 
     def open(self, channel: grpc.aio.Channel) -> Any:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return OrderEntryStub(channel).Stream()
 
     def request(
         self, session_id: int, sequence: int, acknowledged: int, command: Batch | MethodCall, position: int
     ) -> pb.SubmitRequest:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         batch, windows = command if isinstance(command, TimedBatch) else (command, ())
         if isinstance(batch, pb.SubmitRequest):
             request = batch
@@ -150,7 +150,7 @@ class OrderWire:
             (request.deadline,) = deadlines_ns
 
     def command_bytes(self, command: Batch | MethodCall) -> int:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         batch = command.batch if isinstance(command, TimedBatch) else command
         if isinstance(batch, bytes):
             return len(batch)
@@ -165,7 +165,7 @@ class OrderWire:
         return len(response.packed) or len(response.reports) or count_full_reports(response.full_reports.full)
 
     def rest(self, response: pb.SubmitResponse, known: int) -> pb.SubmitResponse:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         response.packed = response.packed[known:]
         del response.reports[:known]
         if full := response.full_reports.full:
@@ -179,7 +179,7 @@ class OrderWire:
         return response
 
     def assembly(self) -> _Responses:
-        """See :class:`matchengine.replication.client.commands.session.Wire`."""
+        """See :class:`matchengine.replication.client.commands.tickets.Wire`."""
         return _Responses()
 
 
@@ -200,7 +200,7 @@ def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
 
 
 class _Responses:
-    """See :class:`matchengine.replication.client.commands.session.Assembly`."""
+    """See :class:`matchengine.replication.client.commands.tickets.Assembly`."""
 
     def __init__(self) -> None:
         self._whole = pb.SubmitResponse()

@@ -26,7 +26,6 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.sessions import SessionStatus
-from matchengine.replication.sessions.costs import MIN_WINDOW
 from matchengine.util.link_timeout import LinkTimeout
 
 C = TypeVar("C")
@@ -74,15 +73,13 @@ class CommandQueue(Generic[C, T]):
     """The commands of one session, from their submission to their answers.
 
     ``session_id`` is 0 until the session is open.  ``acknowledged`` is the sequence of the last complete answer, and is
-    sent with each command.  ``progress`` increases with each answer and each slice.  ``window`` is how many
-    commands the node wants in flight, or 0 for any number.
+    sent with each command.  ``progress`` increases with each answer and each slice.
     """
 
     def __init__(self) -> None:
         self.session_id = 0
         self.acknowledged = 0
         self.progress = 0
-        self.window = MIN_WINDOW
         self._next_sequence = 1
         self._queue: deque[NumberedCommand[C, T]] = deque()
         self._written = 0

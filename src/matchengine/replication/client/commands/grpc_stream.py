@@ -15,7 +15,8 @@ from matchengine.replication.transport.bundles import BundledStream, BundleError
 
 if TYPE_CHECKING:
     from matchengine.replication.client.commands.command_queue import NumberedCommand
-    from matchengine.replication.client.commands.session import ClientSession, Ticket
+    from matchengine.replication.client.commands.session import ClientSession
+    from matchengine.replication.client.commands.tickets import Ticket
 
 C = TypeVar("C")
 A = TypeVar("A")

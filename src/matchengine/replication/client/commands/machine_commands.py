@@ -1,55 +1,47 @@
-"""The commands of concurrent callers travel together, as the ``further`` ones of ``Machine.ApplyStream``.
+"""A client's one queue for the commands of a machine, with and without request ids.
 
-Rules of this file.  Each command has its own sequence, so after a failover the commands without an answer may be
-divided differently, or go singly to an older node.  Commands get their sequences in the order of the calls.  A command
-whose caller has given up before that is dropped.  A command with a sequence cannot be taken back, so no more commands
-get one than the node's window allows.
+Commands of the session travel on ``Machine.ApplyStream``, and those with ids in calls of ``Machine.Execute``.
+
+Rules of this file.  Each command of the session has its own sequence, so after a failover the commands without an
+answer may be divided differently, or go singly to an older node.  Commands get their sequences in the order of the
+calls.  A command with a sequence cannot be taken back, so it gets one only when there is a leader and the window has
+room for it.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from math import inf
-from sys import maxsize
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from matchengine.errors import StoppedError
-from matchengine.replication.client.batching import Batcher, Call
+from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.replication.client.batching import Batcher, Call, fail_all
 from matchengine.replication.client.commands.command_queue import NumberedCommand
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
-from matchengine.replication.client.commands.session import WINDOW, ClientSession, Ticket
+from matchengine.replication.client.commands.session import WINDOW, ClientSession
+from matchengine.replication.client.commands.sessionless import SessionlessCall, execute_batch
+from matchengine.replication.client.commands.tickets import Ticket
+from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow, room_for
+from matchengine.replication.client.nodes.grpc_calls import Calls
 from matchengine.replication.ingress.command_batches import MAX_BATCH_COMMANDS
 from matchengine.replication.sessions import SESSION_OK
 from matchengine.replication.transport.bundles import MAX_REQUEST_BYTES
 from matchengine.v1 import machine_pb2 as pb
 
-#: A request with so many bytes of commands still fits into a bundle.
+#: A request with this many bytes of commands still fits into a bundle.
 _MAX_BATCH_BYTES: Final = MAX_REQUEST_BYTES - 1024
-#: Eight full batches and the rest of the default window stay below the 1,024 answers that a session may hold.
-_BATCH_ROOM: Final = 120
-#: An entry holds too few commands of this size for a node to pause between them.  So they take more room, and no more
-#: of them are in flight than the default window has places.
-_LARGE_BYTES: Final = 768
-_LARGE_ROOM: Final = _BATCH_ROOM // 8
-
-
-def _room_for(command: bytes) -> int:
-    return 1 if len(command) < _LARGE_BYTES else _LARGE_ROOM
 
 
 class CommandCall(Call[bytes]):
     """A caller that waits for the answer to ``command``; each slice starts its ``timeout_s`` again."""
 
-    __slots__ = ("_timeout_s", "command", "is_sent")
+    __slots__ = ("command",)
 
     def __init__(self, command: bytes, timeout_s: float) -> None:
-        super().__init__(timeout_s, _room_for(command))
+        super().__init__(timeout_s, room_for(len(command)))
         self.command = command
-        self.is_sent = False
-        self._timeout_s = timeout_s
 
     def begin(self) -> Ticket[bytes]:
         """The ticket with which the command enters the session's queue now."""
@@ -58,7 +50,7 @@ class CommandCall(Call[bytes]):
 
     def _heard(self, response: pb.ApplyResponse) -> None:
         if response.more:
-            self.deadline_s = self.future.get_loop().time() + self._timeout_s
+            self.deadline_s = self.future.get_loop().time() + self.timeout_s
 
 
 class _Submission(Call[None]):
@@ -67,7 +59,7 @@ class _Submission(Call[None]):
     __slots__ = ("_ticket", "command")
 
     def __init__(self, command: bytes, ticket: Ticket[bytes], timeout_s: float) -> None:
-        super().__init__(timeout_s, _room_for(command))
+        super().__init__(timeout_s, room_for(len(command)))
         self.command = command
         self._ticket = ticket
 
@@ -77,20 +69,29 @@ class _Submission(Call[None]):
         return self._ticket
 
 
-_Caller: TypeAlias = CommandCall | _Submission
+IdCall: TypeAlias = SessionlessCall[pb.ExecuteRequest]
+_SessionCall: TypeAlias = CommandCall | _Submission
+#: Makes one call of ``Machine.Execute``, whose request it builds as late as possible.
+Execute: TypeAlias = Callable[[Callable[[], pb.ExecuteRequest]], Awaitable[pb.ExecuteResponse]]
 
 
 class BatchedCommands:
-    """Passes commands to ``session`` in batches; a ``window`` below the default also limits their size."""
+    """Passes commands in batches to ``session``, or to ``execute`` if they have a request id.
 
-    def __init__(self, session: ClientSession[bytes, bytes], window: int) -> None:
+    At most ``max_batches`` are in flight, and a number below the default also limits their size.
+    """
+
+    def __init__(
+        self, session: ClientSession[bytes, bytes], execute: Execute, window: CommandWindow, max_batches: int
+    ) -> None:
         self._session = session
-        max_room = window if window < WINDOW else _BATCH_ROOM
-        self._batcher = Batcher[_Caller](
+        self._execute = execute
+        self._batcher = Batcher[_SessionCall | IdCall](
             self._send,
-            max_room=max_room,
-            max_in_flight=window,
-            max_calls=lambda: session.driver.commands.window or maxsize,
+            max_room=max_batches if max_batches < WINDOW else BATCH_ROOM,
+            max_in_flight=max_batches,
+            window=window,
+            route=lambda: session.streams,
         )
 
     @property
@@ -98,18 +99,17 @@ class BatchedCommands:
         """Whether a command that went straight to the session would overtake others."""
         return self._batcher.has_waiting
 
-    def add(self, command: bytes, timeout_s: float) -> CommandCall:
-        """Queue a valid command; the future of the call gets its answer."""
-        call = CommandCall(command, timeout_s)
+    def add(self, call: CommandCall | IdCall) -> asyncio.Future[bytes]:
+        """Queue a valid command, and return the future for its answer."""
         self._batcher.add(call)
-        return call
+        return call.future
 
     async def submit(
-        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None
+        self, command: bytes, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float
     ) -> asyncio.Future[bytes]:
         """See :meth:`ClientSession.submit`; the command does not overtake those that wait for a batch."""
         answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        submission = _Submission(command, Ticket(answer, heard, keeps=keeps), inf if timeout_s is None else timeout_s)
+        submission = _Submission(command, Ticket(answer, heard, keeps=keeps), timeout_s)
         self._batcher.add(submission)
         await submission.future
         return answer
@@ -118,11 +118,40 @@ class BatchedCommands:
         """Fail all callers with StoppedError."""
         await self._batcher.stop(StoppedError("the client was closed"))
 
-    async def _send(self, callers: list[_Caller]) -> Sequence[_Caller]:
-        await self._session.submit_batch(
-            lambda: [(caller.command, caller.begin()) for caller in callers if not caller.future.done()]
-        )
-        return ()
+    async def _send(self, calls: list[_SessionCall | IdCall]) -> Sequence[IdCall]:
+        with_ids = [call for call in calls if isinstance(call, SessionlessCall)]
+        in_session = [call for call in calls if not isinstance(call, SessionlessCall)]
+        if not in_session:
+            return await self._send_with_ids(with_ids)
+        if not with_ids:
+            await self._send_in_session(in_session)
+            return ()
+        # The session's commands go first and in this task, because the next batch must not overtake them.
+        async with asyncio.TaskGroup() as tasks:
+            left = tasks.create_task(self._send_with_ids(with_ids))
+            await self._send_in_session(in_session)
+        return left.result()
+
+    async def _send_in_session(self, calls: list[_SessionCall]) -> None:
+        """Return when all commands have ended, also those whose callers have given up."""
+        try:
+            last = await self._session.submit_batch(
+                lambda: [(call.command, call.begin()) for call in calls if not call.future.done()]
+            )
+        except MatchEngineError as error:
+            fail_all(calls, error)
+            return
+        if last is not None:
+            has_ended = asyncio.Event()
+            last.on_end += (has_ended.set,)
+            await has_ended.wait()
+
+    async def _send_with_ids(self, calls: list[IdCall]) -> Sequence[IdCall]:
+        try:
+            return await execute_batch(calls, self._execute)
+        except MatchEngineError as error:
+            fail_all(calls, error)
+            return ()
 
 
 class _FurtherResponse(msgspec.Struct, gc=False):
@@ -135,7 +164,10 @@ class _FurtherResponse(msgspec.Struct, gc=False):
 class BatchingStream(GrpcStream[bytes, bytes]):
     """Writes the commands that wait as one request, once the node has said that it takes such requests."""
 
-    _takes_further = False
+    def __init__(self, window: CommandWindow, session: ClientSession[bytes, bytes], calls: Calls, leader: str) -> None:
+        self._window = window
+        self._takes_further = False
+        super().__init__(session, calls, leader)
 
     def _request(self, numbered: NumberedCommand[bytes, Ticket[bytes]]) -> pb.ApplyRequest:
         request: pb.ApplyRequest = super()._request(numbered)
@@ -148,7 +180,7 @@ class BatchingStream(GrpcStream[bytes, bytes]):
 
     def _take(self, response: pb.ApplyResponse) -> None:
         self._takes_further |= response.takes_further
-        self._session.driver.commands.window = response.window
+        self._window.learn(response)
         super()._take(response)
         for sequence, answer in enumerate(response.further, response.sequence + 1):
             self._session.driver.take(self, sequence, SESSION_OK, _FurtherResponse(answer))

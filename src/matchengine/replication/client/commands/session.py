@@ -6,6 +6,17 @@ leader's stream in sequence order, and answers arrive in the same order.  After 
 to the next leader with the same sequence numbers.  If the session itself ends, its unanswered commands fail, and each
 may or may not have been executed.
 
+    state       event                                                next state
+    IDLE        a caller needs the session                           CONNECTING
+    CONNECTING  the cluster has opened it, and there is a stream     MEETING
+    CONNECTING  the attempt fails, or nobody waits for it any more   IDLE
+    MEETING     the leader has answered the client's first queries   OPEN
+    MEETING     one of those queries fails                           IDLE
+    OPEN        the cluster or the client ends the session           ENDED
+    ENDED       a command or :meth:`ClientSession.renew` renews it   OPEN
+    any         the client is closed                                 CLOSED
+    CLOSED      a client that was never used is opened               IDLE
+
 Rule of this file.  No command gets a sequence number before the first session is open.  So a call that gives up before
 then has no effect, and a failed attempt to open can start over.
 """
@@ -15,7 +26,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar, cast
+from enum import Enum, auto
+from math import inf
+from typing import Any, Final, Generic, TypeAlias, TypeVar
 from weakref import WeakValueDictionary
 
 import grpc
@@ -32,18 +45,16 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
-from matchengine.replication.client.commands.command_queue import (
-    CommandQueue,
-    LoneCommand,
-    MovedError,
-    NumberedCommand,
-    rolled_back,
-)
+from matchengine.replication.client.commands.command_queue import CommandQueue, rolled_back
 from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.commands.opening import Opening
+from matchengine.replication.client.commands.session_calls import SessionCalls
+from matchengine.replication.client.commands.slots import Slots
+from matchengine.replication.client.commands.tickets import Ticket, Wire
+from matchengine.replication.client.commands.unary_calls import UnaryCalls
 from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
 from matchengine.replication.client.nodes.connecting import cancellation_check, no_leader
-from matchengine.replication.client.nodes.grpc_calls import Calls, SessionCalls, failure
+from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
@@ -53,8 +64,6 @@ logger = logging.getLogger(__name__)
 C = TypeVar("C")
 A = TypeVar("A")
 T = TypeVar("T")
-C_contra = TypeVar("C_contra", contravariant=True)
-A_co = TypeVar("A_co", covariant=True)
 
 #: Opens the stream of a session to the node at an address.
 NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
@@ -71,84 +80,15 @@ _MAX_OPENING: Final = 128
 _turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, tuple[str, ...]], asyncio.Semaphore]()
 
 
-class UnaryCall(Protocol):
-    """A command for a unary RPC. If the stream can carry such calls, it is sent on the stream instead."""
+class SessionState(Enum):
+    """The life cycle of a :class:`ClientSession`; the head of this file has the transitions."""
 
-    @property
-    def stand_in(self) -> Any:
-        """A no-op command that can fill this command's sequence number on any stream, or None if there is none."""
-        ...
-
-    async def send(self, channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
-        """Make the unary call, and return its response converted to the stream's message type; raises gRPC's error."""
-        ...
-
-
-class Wire(Protocol[C_contra, A_co]):
-    """Encodes the commands and decodes the answers of one gRPC service."""
-
-    def open(self, channel: grpc.aio.Channel) -> Any:
-        """Open a bidirectional stream."""
-        ...
-
-    def request(self, session_id: int, sequence: int, acknowledged: int, command: C_contra, position: int) -> Any:
-        """Build the request for one command, asking for its answer from ``position`` onwards."""
-        ...
-
-    def command_bytes(self, command: C_contra) -> int:
-        """About how many bytes the command adds to a request."""
-        ...
-
-    def size(self, response: Any) -> int:
-        """How much of the answer this response carries, in the same units as ``position``."""
-        ...
-
-    def rest(self, response: Any, known: int) -> Any:
-        """The response without its first ``known`` units."""
-        ...
-
-    def answer(self, response: Any) -> A_co:
-        """The result for the caller, from a single response."""
-        ...
-
-    def assembly(self) -> Assembly[A_co]:
-        """A new object that joins the slices of an answer."""
-        ...
-
-
-class Assembly(Protocol[A_co]):
-    """Joins the responses to one command."""
-
-    def add(self, response: Any) -> None:
-        """Add the next response."""
-        ...
-
-    def whole(self) -> A_co:
-        """The result for the caller, from all responses."""
-        ...
-
-
-class Ticket(Generic[A]):
-    """Tracks one queued command for the caller that awaits its answer.
-
-    ``heard`` is called with each response, until the caller gives up.  With ``keeps``, the responses are also joined
-    into one result.  ``on_end`` is called when the command is answered or the session ends, even if the caller has
-    given up.
-    """
-
-    __slots__ = ("assembly", "future", "heard", "keeps", "on_end")
-
-    def __init__(self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool) -> None:
-        self.future = future
-        self.heard = heard
-        self.keeps = keeps
-        self.on_end: Callable[[], object] | None = None
-        self.assembly: Assembly[A] | None = None
-
-    def fail(self, error: MatchEngineError) -> None:
-        """Raise ``error`` in the caller, unless it has given up."""
-        if not self.future.done():
-            self.future.set_exception(error)
+    IDLE = auto()
+    CONNECTING = auto()
+    MEETING = auto()
+    OPEN = auto()
+    ENDED = auto()
+    CLOSED = auto()
 
 
 class ClientSession(Generic[C, A]):
@@ -179,41 +119,36 @@ class ClientSession(Generic[C, A]):
         #: command unanswered.  The caller may not have checked that command's future yet, and would otherwise continue
         #: in the new session unaware of the gap.
         self.reports_gaps = False
-        self._last_submitted: Ticket[A] | None = None
-        self._gap: MatchEngineError | None = None
-        #: Whether the session was rolled back, and no caller has been told yet.
-        self._owes_news = False
         #: The owner's hook for the last step of opening.  It must enforce its own timeout, and no command is sent until
         #: it has succeeded.
         self.before_commands: Callable[[], Awaitable[None]] | None = None
         #: Why the last stream failed.  Only streams that take time to open, such as binary order entry, set this.
         self.stream_failure = ""
         self.wire = wire
+        self.state = SessionState.IDLE
+        self._nodes = nodes
         self._new_stream = new_stream
-        #: The number of callers in ``_wait_in_line``: unary calls that wait for a leader, and later commands, which
-        #: must not overtake them.
-        self._waiting_in_line = 0
         self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
             nodes.given, self._calls, self, nodes.members, wire.command_bytes
         )
-        self._nodes = nodes
-        self._room = asyncio.Semaphore(window)
-        self._unary_call: asyncio.Task[None] | None = None
-        self._failure: MatchEngineError | None = None
+        self._slots = Slots(window, lambda: self.streams)
+        self._unary_calls = UnaryCalls(self, self._calls)
         self._opening = Opening(self._open)
-        #: Resolved once the current attempt to open has a stream to the leader.
-        self._opened: asyncio.Future[None] | None = None
-        #: Whether the session is established, and opening only has to query the leader and run ``before_commands``.
-        self._is_meeting = False
-        self._has_had_calls = False
-        self._is_closed = False
-        #: The event loop in which this client was first used.
-        self._loop: asyncio.AbstractEventLoop | None = None
+        #: Why the session has ended, until a new one begins.
+        self._failure: MatchEngineError | None = None
+        #: Whether that was a rollback of which no caller has been told yet.
+        self._owes_news = False
+        #: For ``reports_gaps``: the last submitted command while it has no answer, and the error that it got instead.
+        self._last_submitted: Ticket[A] | None = None
+        self._gap: MatchEngineError | None = None
         #: Set while there is a stream to the leader, and also once the session has ended, so that waiters wake up.
         self._has_leader = asyncio.Event()
-
-    # --- the user's side -------------------------------------------------------------------
+        #: The number of callers that wait for a leader, or behind those that do.
+        self._waiting_in_line = 0
+        self._has_had_calls = False
+        #: The event loop in which this client was first used.
+        self._loop: asyncio.AbstractEventLoop | None = None
 
     @property
     def leader(self) -> str:
@@ -241,6 +176,11 @@ class ClientSession(Generic[C, A]):
         return self.driver.commands.session_id
 
     @property
+    def has_stream(self) -> bool:
+        """Whether a stream to the leader is ready for commands."""
+        return self._has_leader.is_set() and self._failure is None
+
+    @property
     def is_open(self) -> bool:
         """Whether the session was opened successfully.  It may have ended since."""
         return self._opening.has_succeeded
@@ -249,6 +189,8 @@ class ClientSession(Generic[C, A]):
     def is_needed(self) -> bool:
         """Whether the session has opened, a call has ever been registered, or a caller is waiting for the opening."""
         return self.is_open or self._has_had_calls or self._opening.has_waiters
+
+    # --- opening and closing ---------------------------------------------------------------
 
     async def open(self, timeout_s: float) -> None:
         """Find the leader and open the session, if it is not open yet.
@@ -271,8 +213,8 @@ class ClientSession(Generic[C, A]):
 
     def _begin_open(self) -> None:
         # A program may close a client before it opens it, for example between two attempts.
-        if not self.is_needed:
-            self._is_closed = False
+        if self.state is SessionState.CLOSED and not self.is_needed:
+            self.state = SessionState.IDLE
         self._require_usable()
         self._gap = None
 
@@ -284,7 +226,7 @@ class ClientSession(Generic[C, A]):
                 if not self.session_id:
                     await self._until_connected()
         except TimeoutError:
-            if not self._is_meeting:
+            if self.state is not SessionState.MEETING:
                 return False
             await self._opening.wait()  # the remaining queries have their own timeout
         return True
@@ -304,15 +246,15 @@ class ClientSession(Generic[C, A]):
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._calls.timeout_s
         turn = _turns.setdefault((loop, self._nodes.given), asyncio.Semaphore(_MAX_OPENING))
+        self._enter(SessionState.CONNECTING)
         try:
             with waiting(self._nodes.given, self._nodes.channels.cluster):
                 async with turn:
-                    self._opened = loop.create_future()
                     # Replace the session of an earlier, failed attempt: it may have expired since.
                     self._calls.replaced_id = self.session_id or self._calls.replaced_id
                     self._begin_anew()
-                    await self._opened
-                self._is_meeting = True
+                    await self._until_connected()
+                self._enter(SessionState.MEETING)
                 left_s = max(deadline_s - loop.time(), ATTEMPT_S)
                 await self.ask_leader(lambda leader: self._nodes.meet(leader, left_s))
             if self.before_commands is not None:
@@ -324,8 +266,12 @@ class ClientSession(Generic[C, A]):
         except BaseException:
             self._stop()
             raise
-        finally:
-            self._is_meeting = False
+        self._enter(SessionState.OPEN if self._failure is None else SessionState.ENDED)
+
+    def _enter(self, state: SessionState) -> None:
+        """Go to the next state, unless the client was closed meanwhile."""
+        if self.state is not SessionState.CLOSED:
+            self.state = state
 
     async def _close_unused_sessions(self) -> None:
         self.driver.commands = CommandQueue()
@@ -338,6 +284,7 @@ class ClientSession(Generic[C, A]):
             await self._close_unused_sessions()
         if not self.is_needed:  # a call may have come meanwhile
             self._loop = None
+            self._has_leader = asyncio.Event()  # the old one is bound to that loop
             await self._nodes.close()
 
     async def until_open(self) -> None:
@@ -345,45 +292,40 @@ class ClientSession(Generic[C, A]):
         self.begin_call()
         await self._opening.wait()
 
-    async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
-        """Return the result of ``ask(address)`` for the leader; if another node takes over meanwhile, ask that node.
+    def forgo(self, reason: MatchEngineError) -> None:
+        """Mark the client as open without opening a session at the cluster; every command then raises ``reason``."""
+        self._begin_open()
+        self._opening.has_succeeded = True
+        self.state = SessionState.OPEN
+        self.driver.end(reason)
 
-        ``ask`` must not change the cluster, must have its own timeout, and must not raise gRPC errors.
+    def begin_call(self) -> None:
+        """Register a call, so that :attr:`is_needed` stays true from now on.
+
+        Raises RefusedError in another event loop, and StoppedError after :meth:`close`.
         """
-        leader = self.leader
-        while True:
-            try:
-                return await self._calls.while_leading(leader, ask(leader))
-            except grpc.aio.AioRpcError as error:
-                successor = failure(error).hint
-            self.driver.moved_from(leader, successor)
-            leader = successor
+        self._require_usable()
+        self._has_had_calls = True
 
-    async def call_leader(self, call: Callable[[str], Awaitable[T]]) -> T:
-        """Wait for room in the window and for a leader, and make one ``call`` with the leader's address.
+    def _require_usable(self) -> None:
+        loop = asyncio.get_running_loop()
+        if self._loop is not loop:
+            require_grpc_threads()
+            if self._loop is not None:
+                raise RefusedError("the client was opened in another event loop; make a new one in each asyncio.run()")
+            self._loop = loop
+        if self.state is SessionState.CLOSED:
+            raise StoppedError("the client was closed")
 
-        The call has no sequence number, so commands may overtake it.  Raises gRPC's errors, and the same errors as
-        :meth:`submit`.
-        """
-        check_cancelled = cancellation_check()
-        await self.until_open()
-        async with self._room:
-            self._renew_or_raise()
-            await self._until_connected()
-            leader = self.leader
-            try:
-                return await self._calls.while_leading(leader, call(leader))
-            except grpc.aio.AioRpcError as error:
-                hint = failure(error).hint
-                # The call may just have been stuck behind the stream's commands.  Keep the stream in that case, because
-                # a new stream would resend them all.
-                is_stream_watched = hint == leader and self.in_flight > 0
-                if error.code() is grpc.StatusCode.UNAVAILABLE and not is_stream_watched:
-                    self.driver.moved_from(leader, hint)
-                raise
-            except asyncio.CancelledError:
-                check_cancelled()  # unless this task was cancelled, the call ended because its channel was closed
-                raise StoppedError("the client was closed") from None
+    async def close(self) -> None:
+        """Fail the unanswered commands with StoppedError, and try for a limited time to end the session."""
+        self.state = SessionState.CLOSED
+        self.driver.end(StoppedError("the client was closed"))
+        await self._opening.abandon()
+        await self._calls.close()
+        await self._calls.close_sessions(self.leader)
+
+    # --- after the end of a session --------------------------------------------------------
 
     def renew(self) -> None:
         """Start opening a new session after a SessionExpiredError or a SessionClosedError, or after a refused renewal.
@@ -391,11 +333,12 @@ class ClientSession(Generic[C, A]):
         Later commands wait for the new session, as they do for a new leader.
         """
         was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
-        has_ended = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
+        is_renewable = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
         self._gap = None
-        if self.is_open and has_ended:
+        if self.state is SessionState.ENDED and is_renewable:
             self.begin_call()
             self._begin_anew()
+            self.state = SessionState.OPEN
 
     def _begin_anew(self) -> None:
         self._failure = None
@@ -417,6 +360,7 @@ class ClientSession(Generic[C, A]):
         logger.warning("the session has ended, and a new one is opened: %(why)s", {"why": self._failure})
         self._calls.replaced_id = self.session_id or self._calls.replaced_id
         self._begin_anew()
+        self.state = SessionState.OPEN
 
     async def _until_connected(self) -> None:
         await self._has_leader.wait()
@@ -424,192 +368,141 @@ class ClientSession(Generic[C, A]):
             self._owes_news = False
             raise self._failure
 
-    def forgo(self, reason: MatchEngineError) -> None:
-        """Mark the client as open without opening a session at the cluster; every command then raises ``reason``."""
-        self._begin_open()
-        self._opening.has_succeeded = True
-        self.driver.end(reason)
-
-    def begin_call(self) -> None:
-        """Register a call, so that :attr:`is_needed` stays true from now on.
-
-        Raises RefusedError in another event loop, and StoppedError after :meth:`close`.
-        """
-        self._require_usable()
-        self._has_had_calls = True
-
-    def _require_usable(self) -> None:
-        loop = asyncio.get_running_loop()
-        if self._loop is not loop:
-            require_grpc_threads()
-            if self._loop is not None:
-                raise RefusedError("the client was opened in another event loop; make a new one in each asyncio.run()")
-            self._loop = loop
-        if self._is_closed:
-            raise StoppedError("the client was closed")
+    # --- commands --------------------------------------------------------------------------
 
     async def submit(
-        self, command: C, heard: Callable[[Any], None] | None = None, *, keeps: bool = True
+        self, command: C, heard: Callable[[Any], None] | None = None, *, keeps: bool = True, deadline_s: float = inf
     ) -> asyncio.Future[A]:
-        """Queue one command, after waiting for room in the window; the future gets its answer.
+        """Queue one command, after waiting for a slot in the window; the future gets its answer.
 
         ``heard``, if given, is called with every response unless the future is cancelled; a sliced answer has several.
-        With ``keeps`` the future gets the joined responses, and otherwise only the last one.
+        With ``keeps`` the future gets the joined responses, and otherwise only the last one.  With a ``deadline_s``, it
+        also waits for a leader, and raises TooLateError if the answer would come after that time.
         """
-        await self._take_room()
-        if self._waiting_in_line:
-            await self._wait_in_line()
-        if self._gap is not None:
-            gap, self._gap = self._gap, None
-            self._room.release()
-            raise gap
-        return self._queue(command, heard, keeps=keeps)
 
-    async def _wait_in_line(self) -> None:
-        """Wait for a leader, in FIFO order with the other waiters.  On failure, release the slot in the window."""
-        self._waiting_in_line += 1
-        try:
-            if self._waiting_in_line > 1 and self._has_leader.is_set():
-                await asyncio.sleep(0)  # earlier waiters have been woken, but have not run yet
-            await self._until_connected()
-        except BaseException:
-            self._room.release()
-            raise
-        finally:
-            self._waiting_in_line -= 1
+        async def enqueue() -> Ticket[A]:
+            await self._take_turn(deadline_s, needs_leader=deadline_s < inf)
+            if self._gap is not None:
+                gap, self._gap = self._gap, None
+                raise gap
+            ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), heard, keeps=keeps)
+            if self.reports_gaps:
+                self._last_submitted = ticket
+            self.driver.add(command, ticket)
+            return ticket
 
-    async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> None:
-        """Wait for one slot in the window, queue the commands from ``take()``, and return when all have ended."""
-        await self._take_room()
-        try:
-            if batch := take():
-                ended = asyncio.Event()
-                _, last = batch[-1]
-                last.on_end = ended.set
-                for command, ticket in batch:
-                    self.driver.add(command, ticket)
-                await ended.wait()
-        finally:
-            self._room.release()
-
-    async def _take_room(self) -> None:
         await self.until_open()
-        await self._room.acquire()
-        try:
-            self._renew_or_raise()
-        except MatchEngineError:
-            self._room.release()
-            raise
+        return (await self._slots.fill(enqueue)).future
+
+    async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> Ticket[A] | None:
+        """Wait for one slot and for a leader, queue the commands from ``take()``, and return the last one's ticket.
+
+        Once queued, these commands cannot be withdrawn.  So ``take`` runs as late as possible, and can omit the calls
+        that were given up during the wait, or all of them.
+        """
+
+        async def enqueue() -> Ticket[A] | None:
+            await self._take_turn()
+            ticket = None
+            for command, ticket in take():
+                self.driver.add(command, ticket)
+            return ticket
+
+        await self.until_open()
+        return await self._slots.fill(enqueue)
 
     async def submit_when_ready(self, prepare: Callable[[], Prepared[C] | None]) -> asyncio.Future[A] | None:
-        """Wait for room and for a leader, and only then ``prepare`` a command; the future gets its last response.
+        """As :meth:`submit_batch`, for at most one command; the future gets its last response."""
 
-        Once queued, this command cannot be withdrawn.  So ``prepare`` runs as late as possible, and can omit the
-        requests that were cancelled during the wait, or return None.
-        """
-        await self.until_open()
-        await self._room.acquire()
-        prepared = None
-        try:
-            self._renew_or_raise()
-            await self._until_connected()
-            prepared = prepare()
-        finally:
-            if prepared is None:
-                self._room.release()
-        return None if prepared is None else self._queue(*prepared, keeps=False)
+        def take() -> list[tuple[C, Ticket[A]]]:
+            if (prepared := prepare()) is None:
+                return []
+            command, heard = prepared
+            return [(command, Ticket(asyncio.get_running_loop().create_future(), heard, keeps=False))]
 
-    def _queue(self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool) -> asyncio.Future[A]:
-        future: asyncio.Future[A] = asyncio.get_running_loop().create_future()
-        ticket = Ticket(future, heard, keeps=keeps)
-        ticket.on_end = self._room.release
-        if self.reports_gaps:
-            self._last_submitted = ticket
-        self.driver.add(command, ticket)
-        return future
+        ticket = await self.submit_batch(take)
+        return None if ticket is None else ticket.future
 
-    async def call(self, command: C, on_queued: Callable[[bool], None]) -> A:
-        """Queue a command that is a :class:`UnaryCall`, and return its answer.
+    async def call(self, command: C, on_queued: Callable[[bool], None], deadline_s: float = inf) -> A:
+        """Queue a command that is a :class:`UnaryCall`, and return its answer.  For ``deadline_s`` see :meth:`submit`.
 
         Raises RefusedError if the unary call is refused; on the stream, a refusal comes as the answer.  If the caller
         gives up while no node can have the command, the command is withdrawn.  Otherwise the session keeps retrying.
         ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
         """
-        await self._take_room()
-        await self._wait_in_line()
-        ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), None, keeps=False)
-        ticket.on_end = self._room.release
-        self.driver.commands.add(command, ticket, is_call=True)
-        on_queued(True)
-        self._send_next()
+
+        async def enqueue() -> Ticket[A]:
+            await self._take_turn(deadline_s)
+            ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), None, keeps=False)
+            self.driver.commands.add(command, ticket, is_call=True)
+            on_queued(True)
+            self._unary_calls.send_next()
+            return ticket
+
+        await self.until_open()
+        ticket = await self._slots.fill(enqueue)
         try:
             return await ticket.future
         except asyncio.CancelledError:
             if self.driver.commands.withdraw(ticket):
                 on_queued(False)
-                self._room.release()
-                self._send_next()
+                ticket.end()
+                self._unary_calls.send_next()
             raise
 
-    def _send_next(self) -> None:
-        self._call_if_due()
-        self.driver.write()
+    async def _take_turn(self, deadline_s: float = inf, *, needs_leader: bool = True) -> None:
+        """Return when the caller may queue its command.  It overtakes no caller that waits for a leader."""
+        self._renew_or_raise()
+        if self._waiting_in_line or (needs_leader and not self.has_stream):
+            self._waiting_in_line += 1
+            try:
+                if self._has_leader.is_set():
+                    await asyncio.sleep(0)  # earlier waiters have been woken, but have not run yet
+                await self._until_connected()
+            finally:
+                self._waiting_in_line -= 1
+        if deadline_s < inf:
+            self._slots.require_time(deadline_s, self._calls.timeout_s)
 
-    def _call_if_due(self) -> None:
-        """Make the unary call that is first in the queue, if the stream cannot carry it."""
-        if self._has_leader.is_set() and (numbered := self.driver.commands.next_to_call()) is not None:
-            self._unary_call = self._calls.spawn(self._call_once(numbered, self.leader))
+    # --- calls to the leader without a sequence number -------------------------------------
 
-    async def _call_once(self, numbered: NumberedCommand[C, Ticket[A]], leader: str) -> None:
-        """Make one attempt to send the command as a unary call.  The attempt is cancelled if the session ends."""
-        commands = self.driver.commands
-        ticket = numbered.ticket
-        call = cast("UnaryCall", numbered.command)
-        lone = LoneCommand(commands, numbered.sequence)
-        response = None
+    async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
+        """Return the result of ``ask(address)`` for the leader; if another node takes over meanwhile, ask that node.
+
+        ``ask`` must not change the cluster, must have its own timeout, and must not raise gRPC errors.
+        """
+        leader = self.leader
+        while True:
+            try:
+                return await self._calls.while_leading(leader, ask(leader))
+            except grpc.aio.AioRpcError as error:
+                successor = failure(error).hint
+            self.driver.moved_from(leader, successor)
+            leader = successor
+
+    async def call_leader(self, call: Callable[[str], Awaitable[T]]) -> T:
+        """Wait for a leader, and make one ``call`` with its address.
+
+        Commands may overtake the call.  Raises gRPC's errors, and the same errors as :meth:`submit`.
+        """
+        check_cancelled = cancellation_check()
+        await self.until_open()
+        self._renew_or_raise()
+        await self._until_connected()
+        leader = self.leader
         try:
-            response = await self._attempt(call, lone, leader)
-        except RefusedError as refused:
-            self._room.release()
-            ticket.fail(refused)
-        except MatchEngineError as error:
-            if not isinstance(error, UnknownOutcomeError) or call.stand_in is None:
-                self._end(error)
-                return
-            # An earlier attempt may or may not have used this sequence number.  Send a no-op under it, so that later
-            # commands find no gap either way.
-            numbered.command = call.stand_in
-            numbered.is_call = False
-            ticket.fail(error)
-        commands.call_ended()
-        if response is not None:
-            self.answered(ticket, response, 0)
-        self._send_next()
-
-    async def _attempt(self, call: UnaryCall, lone: LoneCommand[C, Ticket[A]], leader: str) -> Any:
-        """The response, or None if the command must be sent again.  Raises the errors of :class:`LoneCommand`."""
-        try:
-            calling = call.send(self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged)
-            response = await self._calls.while_leading(leader, calling)
-            lone.answered(response.sequence, response.status)
-        except MovedError:
-            self.driver.moved_from(leader, "")
+            return await self._calls.while_leading(leader, call(leader))
         except grpc.aio.AioRpcError as error:
-            failed = failure(error)
-            lone.failed(failed)
-            if failed.may_retry:
-                self.driver.moved_from(leader, failed.hint)
-        else:
-            return response
-        return None
-
-    async def close(self) -> None:
-        """Fail the unanswered commands with StoppedError, and try for a limited time to end the session."""
-        self._is_closed = True
-        self.driver.end(StoppedError("the client was closed"))
-        await self._opening.abandon()
-        await self._calls.close()
-        await self._calls.close_sessions(self.leader)
+            hint = failure(error).hint
+            # The call may just have been stuck behind the stream's commands.  Keep the stream in that case, because
+            # a new stream would resend them all.
+            is_stream_watched = hint == leader and self.in_flight > 0
+            if error.code() is grpc.StatusCode.UNAVAILABLE and not is_stream_watched:
+                self.driver.moved_from(leader, hint)
+            raise
+        except asyncio.CancelledError:
+            check_cancelled()  # unless this task was cancelled, the call ended because its channel was closed
+            raise StoppedError("the client was closed") from None
 
     # --- SessionOwner ----------------------------------------------------------------------
 
@@ -630,64 +523,38 @@ class ClientSession(Generic[C, A]):
         self._owes_news = isinstance(error, SessionRolledBackError) and not is_anyone_waiting
         if self._last_submitted in tickets:
             self._gap = error
-        if self._unary_call is not None:
-            self._unary_call.cancel()
-        if self._opened is not None and not self._opened.done():
-            self._opened.set_exception(error)
+        if self.state is SessionState.OPEN:
+            self.state = SessionState.ENDED
+        self._unary_calls.cancel()
         for ticket in tickets:
             ticket.fail(error)
-            if ticket.on_end is not None:
-                ticket.on_end()
+            ticket.end()
         self._has_leader.set()
 
     def sliced(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Handle a slice of an answer other than the last; its first ``known`` units were received before."""
-        if ticket.future.done():
-            return
-        if known:
-            response = self.wire.rest(response, known)
-        if ticket.keeps:
-            if ticket.assembly is None:
-                ticket.assembly = self.wire.assembly()
-            ticket.assembly.add(response)
-        if ticket.heard is not None:
-            ticket.heard(response)
+        ticket.take(self.wire, response, known, is_last=False)
 
     def answered(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Handle an answer, or its last slice, and complete the command."""
         if ticket is self._last_submitted:
             self._last_submitted = None  # the ticket would keep an arbitrarily large answer in memory
-        if ticket.on_end is not None:
-            ticket.on_end()
+        if ticket.on_end:
+            ticket.end()
             self._nodes.answered(self.driver.leader)
-        self._call_if_due()
-        if ticket.future.done():
-            return
+            self._unary_calls.call_if_due()
         try:
-            self._complete(ticket, response, known)
+            ticket.take(self.wire, response, known, is_last=True)
         except Exception as error:
             # The command has left the queue, so the end of the session would not reach its caller.
-            ticket.future.set_exception(self._calls.error_for(error))
+            ticket.fail(self._calls.error_for(error))
             raise
-
-    def _complete(self, ticket: Ticket[A], response: Any, known: int) -> None:
-        if known:
-            response = self.wire.rest(response, known)
-        if ticket.heard is not None:
-            ticket.heard(response)
-        if ticket.assembly is None:
-            ticket.future.set_result(self.wire.answer(response))
-        else:
-            ticket.assembly.add(response)
-            ticket.future.set_result(ticket.assembly.whole())
 
     def conversing(self, *, on: bool) -> None:
         """Record that a stream to the leader has opened (``on``) or closed."""
         if on:
             self._has_leader.set()
-            self._call_if_due()
-            if self._opened is not None and not self._opened.done():
-                self._opened.set_result(None)
+            self._unary_calls.call_if_due()
         else:
             self._has_leader.clear()
 
@@ -696,6 +563,7 @@ class ClientSession(Generic[C, A]):
             self.driver.end(error)
 
     def _stop(self) -> None:
+        self._enter(SessionState.IDLE)
         self.driver.stop()
         self._calls.cancel()
 

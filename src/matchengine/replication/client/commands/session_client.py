@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
+from math import inf
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar
 
@@ -12,10 +13,12 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
-from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, ClientSession, NewStream, Wire
+from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, ClientSession, NewStream
+from matchengine.replication.client.commands.tickets import Wire
 from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.pace import timeout_text
 
 C = TypeVar("C")
 A = TypeVar("A")
@@ -87,18 +90,21 @@ class SessionClient(Generic[C, A]):
         """Wait for room in the window, queue one command, and return a future for its response."""
         self.check(command)
         # Room in the window comes with the responses, but the first session may never come.
-        timeout_s = None if self.session.is_open else self.timeout_s
+        timeout_s = inf if self.session.is_open else self.timeout_s
         try:
             return await self._submit(command, None, keeps=True, timeout_s=timeout_s)
-        except TimeoutError:
-            raise self._no_answer(is_sent=False) from None
+        except TimeoutError as error:
+            raise self._no_answer(error, is_sent=False) from None
 
     async def _submit(
-        self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float | None = None
+        self, command: C, heard: Callable[[Any], None] | None, *, keeps: bool, timeout_s: float
     ) -> asyncio.Future[A]:
         """Raises TimeoutError only if the command has not been queued."""
-        async with asyncio.timeout(timeout_s):
+        if timeout_s == inf:
             return await self.session.submit(command, heard, keeps=keeps)
+        deadline_s = asyncio.get_running_loop().time() + timeout_s
+        async with asyncio.timeout_at(deadline_s):
+            return await self.session.submit(command, heard, keeps=keeps, deadline_s=deadline_s)
 
     async def apply(self, command: C) -> A:
         """Send one command and return its response.
@@ -115,10 +121,10 @@ class SessionClient(Generic[C, A]):
                 def heard(_response: object) -> None:
                     limit.reschedule(clock() + self.timeout_s)
 
-                future = await self.session.submit(command, heard)
+                future = await self.session.submit(command, heard, deadline_s=clock() + self.timeout_s)
                 return await future
-        except TimeoutError:
-            raise self._no_answer(is_sent=future is not None) from None
+        except TimeoutError as error:
+            raise self._no_answer(error, is_sent=future is not None) from None
 
     async def slices(self, command: C) -> AsyncIterator[A]:
         """Send one command and yield its response in slices as they arrive; a small response is a single slice.
@@ -139,16 +145,18 @@ class SessionClient(Generic[C, A]):
                 async with asyncio.timeout(self.timeout_s):
                     response = await queue.get()
             future.result()
-        except TimeoutError:
-            raise self._no_answer(is_sent=future is not None) from None
+        except TimeoutError as error:
+            raise self._no_answer(error, is_sent=future is not None) from None
         finally:
             if future is not None:
                 future.cancel()
 
-    def _no_answer(self, *, is_sent: bool, hint: str = "the command may still take effect") -> UnknownOutcomeError:
+    def _no_answer(
+        self, timeout: TimeoutError, is_sent: bool, hint: str = "the command may still take effect"
+    ) -> UnknownOutcomeError:
         """The error for a timeout; ``hint`` says what may become of a command that was sent."""
         outcome = hint if is_sent else "the command was not sent, and has no effect"
-        text = f"no answer within {self.timeout_s:g} s; {outcome}"
+        text = f"{timeout_text(timeout, self.timeout_s)}; {outcome}"
         if not self.session.is_open:
             text += f"; no session was opened through {', '.join(self.addresses)}"
         if expired := self.channels.expired():

@@ -35,6 +35,8 @@ TlsPath: TypeAlias = str | os.PathLike[str]
 #: Open connections are probed this often.  A firewall would otherwise forget an idle one, such as one to a follower,
 #: and the client would first notice that during a failover.
 _KEEP_IN_USE_S: Final = 20.0
+#: The number of calls to a node from which its round trip is taken.
+_TIMED_CALLS: Final = 4
 
 #: The calls for a status that are in flight in this process, by event loop, certificate and address.
 _asking: dict[tuple[asyncio.AbstractEventLoop, str, str], asyncio.Future[StatusResponse | None]] = {}
@@ -102,6 +104,7 @@ class Channels:
         self._checks: dict[BatchingChannel, ConnectionCheck] = {}
         #: The checks of TLS that are running, by address.
         self._explaining: dict[str, asyncio.Task[str]] = {}
+        self._calls_s: dict[str, tuple[float, ...]] = {}
         self._next_probes: asyncio.TimerHandle | None = None
 
     def get(self, address: str) -> grpc.aio.Channel:
@@ -165,10 +168,22 @@ class Channels:
         stub = stub_on(self.get(address), ClusterStub)
         if self._next_probes is None:
             self._probe_later()
-        with self._doubting_if_slow(address, timeout_s):
+        with self._doubting_if_slow(address, timeout_s), self.timing(address):
             status: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
         self._heard(address, status)
         return status
+
+    @contextmanager
+    def timing(self, address: str) -> Iterator[None]:
+        """Time a small call that the node answers without asking another."""
+        clock = asyncio.get_running_loop().time
+        began_s = clock()
+        yield
+        self._calls_s[address] = (*self._calls_s.get(address, ()), clock() - began_s)[-_TIMED_CALLS:]
+
+    def round_trip_s(self, address: str) -> float:
+        """The fastest of the last timed calls, because a handshake or a busy process lengthens some; 0 without any."""
+        return min(self._calls_s.get(address, (0.0,)))
 
     def _heard(self, address: str, status: StatusResponse) -> None:
         self.cluster.note(status)

@@ -1,9 +1,9 @@
 """The nodes that a client knows, and the order in which it asks them.
 
-Rules of this file.  The choice never changes an answer, because every node confirms a read with the leader.  An address
-that was not given is used only after it has answered with the cluster's identity.  So no call waits for a member that
-the client cannot reach, and none goes to a stranger.  Surveys run beside the calls, and only while there are calls.
-Reads and streams spread only over the nearest nodes that can serve them, and the others are their fallback.
+Rules of this file.  The choice of node never changes a result, because every node confirms a read with the leader.  A
+discovered address is used only after it has answered with the cluster's identity.  So no call waits for an unreachable
+member, and none goes to another cluster.  Surveys run in the background, and only while the client makes calls.
+Reads and streams spread only over the nearest nodes that can serve them, and the other nodes are a fallback.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ class KnownNodes:
     """The nodes at the ``given`` addresses, and the other members of their cluster.  It closes the ``channels``.
 
     The other members are a reserve for when the given nodes fail.  With ``is_current`` and several addresses,
-    non-voters that pass this probe come first, so that the voters do less.  With ``time_call``, near nodes come before
-    distant ones.  That takes a connection to every node, which a client that follows the leader does without.
+    non-voters that pass this probe come first, to relieve the voters.  With ``time_call``, near nodes come before
+    distant ones.  Timing needs a connection to every node, so a client that only follows the leader omits it.
     """
 
     def __init__(
@@ -57,17 +57,17 @@ class KnownNodes:
         self.channels = channels
         #: How many surveys have ended.
         self.surveys = 0
-        #: The highest log index that a response to a read has had, by the id of its cluster.
+        #: By cluster id, the highest log index in any response to a read.
         self.indexes = Counter[str]()
         self._is_current = is_current if len(given) > 1 else None
         self._time_call = time_call
         self._distances = Distances()
-        #: The members that nodes have named, the most recent last.  Former ones stay: a node's list may be outdated.
+        #: The members that nodes have reported, newest last.  Former members stay: a node's list may be outdated.
         self._members: list[str] = []
-        #: Those of them that have answered with the cluster's identity, and have not been silent since.
+        #: The discovered members that have answered with the cluster's identity, and have not failed a probe since.
         self._reserve: list[str] = []
         self._has_grown = asyncio.Event()
-        #: Whether each is current.  One that was not given and has never answered may be out of reach, and is left out.
+        #: Whether each non-voter is up to date.  A discovered one may be unreachable, so it must first pass a probe.
         self._nonvoters: dict[str, bool] = {}
         self._failed = set[str]()
         self._jobs: dict[tuple[_Job, str], asyncio.Task[Any]] = {}
@@ -113,14 +113,14 @@ class KnownNodes:
         return ordered
 
     def _voters(self, addresses: Sequence[str], turn: int, distant: Container[str]) -> list[str]:
-        """The near voters take turns among themselves, or one of them would get the share of each distant one."""
+        """The voters, near ones first.  Each group rotates separately, so that near voters share the load evenly."""
         voters = [address for address in addresses if address not in self._nonvoters]
         near = [address for address in voters if address not in distant]
         others = [address for address in voters if address in distant]
         return _rotated(near, turn) + _rotated(others, turn)
 
     def _distant(self, failed: Container[str]) -> set[str]:
-        """The nodes that are distant, compared with those that the client would use."""
+        """The nodes that are clearly further away than the nearest usable node."""
         usable = [each for each in (*self.given, *self._nonvoters) if self._can_serve(each, failed)]
         return self._distances.distant(usable or [each for each in self._reserve if self._can_serve(each, failed)])
 
@@ -128,8 +128,8 @@ class KnownNodes:
         return address not in failed and self._nonvoters.get(address, True)
 
     def has_better(self, address: str, key: int) -> bool:
-        """Whether the stream with ``key`` should leave a node: for its non-voter, or as this one lags or is distant."""
-        # The failure of another stream is no reason to leave: the node may only be full.
+        """Whether the stream with ``key`` should move: to its non-voter, or off a lagging or distant node."""
+        # Another stream's failure at this node is no reason to move: the node may just have reached a limit.
         failed = self._failed - {address}
         distant = self._distant(failed)
         if preferred := self._preferred(key, failed | distant):
@@ -138,7 +138,7 @@ class KnownNodes:
 
     @cached_property
     def _salt(self) -> bytes:
-        """Drawn at the first use, or all workers that inherit one unused client would prefer the same non-voter."""
+        """Chosen at first use, or all workers forked with one unused client would prefer the same non-voter."""
         return os.urandom(blake2b.SALT_SIZE)
 
     def _preferred(self, key: int, without: Container[str]) -> str:
@@ -149,7 +149,7 @@ class KnownNodes:
     # --- what the client has seen ----------------------------------------------------------
 
     def answered(self, address: str, index: int = 0) -> None:
-        """A node has served a call, so the cluster's identity is known: begin a survey if one is due."""
+        """Record a served call.  The cluster's identity is known now, so begin a survey if one is due."""
         if index > self.indexes[cluster := self.channels.cluster.id]:
             self.indexes[cluster] = index
         if address not in self._nonvoters:
@@ -159,7 +159,7 @@ class KnownNodes:
             self._begin(self._take_survey, address)
 
     def failed(self, address: str) -> None:
-        """A node has not served a call.  It comes last until it has recovered, and the other members are contacted."""
+        """Record a failed call: the node comes last until it recovers, and unused members are probed."""
         self._failed.add(address)
         self.channels.doubt(address)
         self.ask_for_members(address)
@@ -168,7 +168,7 @@ class KnownNodes:
 
     async def accept(self, address: str, status: StatusResponse) -> bool:
         """Whether the node with this status has the cluster's identity; if so, it may be asked from now on."""
-        if self.channels.cluster.id in status.predecessors:  # the survivor of a recovery that the client has not met
+        if self.channels.cluster.id in status.predecessors:  # a recovery that the client has not noticed yet
             await follow_successor([address, *self.addresses, *self.members()], self.channels)
         is_own = bool(status.cluster_id) and status.cluster_id == self.channels.cluster.id
         if is_own:
@@ -182,7 +182,7 @@ class KnownNodes:
             self._has_grown = asyncio.Event()
 
     async def wait_for_another(self) -> None:
-        """Wait until a further node may be asked."""
+        """Wait until another node has been discovered and may be asked."""
         await self._has_grown.wait()
 
     async def is_occupied(self, address: str) -> bool:
@@ -200,7 +200,7 @@ class KnownNodes:
     # --- surveys ---------------------------------------------------------------------------
 
     async def discovered(self) -> None:
-        """Wait for the first survey, and for the probes after a failure: another member may have what these lack."""
+        """Wait for the first survey and for running probes: a new member may have data that the known nodes lack."""
         awaited = (self._probe,) if self.surveys else (self._probe, self._take_survey)
         if tasks := [task for (job, _), task in self._jobs.items() if job in awaited]:
             await asyncio.wait(tasks)
@@ -217,12 +217,13 @@ class KnownNodes:
         self._due_s = real_time.monotonic() + SURVEY_S
 
     async def learn_members(self, address: str) -> Sequence[GetConfigurationResponse.Server]:
-        """The members that one node knows, which are remembered; none if it does not answer."""
+        """Ask one node for the members, and remember them; returns none if the node does not answer."""
         stub = stub_on(self.channels.get(address), RaftAdminStub)
         try:
-            response: GetConfigurationResponse = await stub.GetConfiguration(
-                GetConfigurationRequest(), timeout=ATTEMPT_S
-            )
+            with self.channels.timing(address):
+                response: GetConfigurationResponse = await stub.GetConfiguration(
+                    GetConfigurationRequest(), timeout=ATTEMPT_S
+                )
         except grpc.aio.AioRpcError:
             return ()
         self._remember([server.address for server in response.servers])
@@ -239,7 +240,7 @@ class KnownNodes:
         return servers
 
     def ask_for_members(self, address: str) -> None:
-        """Learn the members from a node that cannot serve.  One that was removed knows no leader, but knows them."""
+        """Learn the members from a node that cannot serve.  Even a removed node, which has no leader, knows them."""
         self._begin(self._ask_for_members, address)
 
     async def _ask_for_members(self, address: str) -> None:
@@ -248,7 +249,7 @@ class KnownNodes:
         await asyncio.sleep(ATTEMPT_S)  # during an election, calls fail far more often than members change
 
     def _begin(self, job: _Job, address: str) -> asyncio.Task[Any]:
-        """The task of a job for one node; a new one unless it is still running."""
+        """Start ``job`` for one node, unless it is already running there, and return its task."""
         key = job, address
         if key not in self._jobs:
             self._jobs[key] = asyncio.create_task(job(address))
@@ -269,7 +270,7 @@ class KnownNodes:
     async def _assess(self, nonvoters: Sequence[str]) -> None:
         """Find out which ``nonvoters`` are current, and how far away all nodes are."""
         probed = await self._probe_nonvoters(nonvoters)
-        # A new non-voter is used only afterwards, or a distant one would attract all readers in the meantime.
+        # A new non-voter is used only once it is measured.  Otherwise a distant one would attract all reads meanwhile.
         self._nonvoters = {address: is_current for address, is_current in probed.items() if address in self._nonvoters}
         await self._measure({*self.given, *self._reserve, *probed})
         self._nonvoters = probed
@@ -289,7 +290,7 @@ class KnownNodes:
             await self._distances.measure(addresses, lambda address: time_call(self.channels.get(address)))
 
     async def _probe(self, address: str) -> None:
-        """Find out whether a node is of the client's cluster, and has recovered if it had failed."""
+        """Find out whether a node belongs to the client's cluster, and whether a failed node has recovered."""
         status = await self.channels.try_status(address)
         if status is not None and (await self.accept(address, status) or address in self.given):
             if status.leader_address:

@@ -46,12 +46,11 @@ class QueryTransport(Protocol):
 
 
 class _Query(Call[_Answer]):
-    __slots__ = ("data", "timeout_s")
+    __slots__ = ("data",)
 
     def __init__(self, data: bytes, timeout_s: float) -> None:
         super().__init__(timeout_s)
         self.data = data
-        self.timeout_s = timeout_s
 
 
 class BatchedQueries:

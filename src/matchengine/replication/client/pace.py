@@ -1,0 +1,89 @@
+"""Measures how long a client's calls take, so that an overloaded client sends only those that can still be answered.
+
+Rules of this file.  One call is timed at a time, so a stall gives one slow measurement, however many calls it has held
+up.  A call is refused only after two slow measurements in a row, and never because of an earlier leader.  There is no
+IO and no clock.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import Final
+
+#: Calls take varying times, so a call needs a margin: this multiple of the measured time, or this share of its timeout
+#: if that is less.
+_MARGIN_FACTOR: Final = 3
+_MARGIN_SHARE: Final = 0.1
+#: The calls in flight cannot be taken back, so they may wait for each other for only this share of their timeout.
+_BACKLOG_SHARE: Final = 0.25
+#: A wait below this share of the timeout may be noise, and says nothing about a larger load.
+_NOISE_SHARE: Final = 0.025
+
+
+class TooLateError(TimeoutError):
+    """A call was not sent, because its answer would have come after its timeout."""
+
+
+def timeout_text(timeout: TimeoutError, timeout_s: float) -> str:
+    """Why a call has ended with this timeout."""
+    if isinstance(timeout, TooLateError):
+        return f"the cluster is too busy to answer within {timeout_s:g} s"
+    return f"no answer within {timeout_s:g} s"
+
+
+class Pace:
+    """The recent times of calls.  ``route()`` changes when the calls begin to go to another leader."""
+
+    def __init__(self, route: Callable[[], object] = lambda: None) -> None:
+        self._route = route
+        self._measured_route: object = None
+        self.forget()
+
+    def forget(self) -> None:
+        """Drop all measurements.  Call this when the client is idle, because its next calls may be quite different."""
+        self._timed: object = None
+        self._began_s = 0.0
+        self._timed_load = 0.0
+        self._fastest_s = inf
+        self._earlier_s = 0.0
+        self._last_s = 0.0
+        self._last_load = 0.0
+
+    def began(self, call: object, now_s: float, load: float) -> None:
+        """Note that ``call`` is sent.  ``load`` is the amount in flight with it, in any unit."""
+        self._forget_earlier_leader()
+        if self._timed is None:
+            self._timed = call
+            self._began_s = now_s
+            self._timed_load = load
+
+    def ended(self, call: object, now_s: float) -> None:
+        """Note that ``call`` is no longer in flight."""
+        if call is not self._timed:
+            return
+        self._timed = None
+        self._earlier_s = self._last_s
+        self._last_s = now_s - self._began_s
+        self._last_load = self._timed_load
+        self._fastest_s = min(self._fastest_s, self._last_s)
+
+    def needed_s(self, timeout_s: float) -> float:
+        """How much of its timeout a call must have left to be worth sending."""
+        self._forget_earlier_leader()
+        took_s = min(self._earlier_s, self._last_s)
+        return took_s + min(_MARGIN_FACTOR * took_s, _MARGIN_SHARE * timeout_s)
+
+    def max_load(self, timeout_s: float) -> float:
+        """The largest load in flight that leaves calls with this timeout enough time."""
+        self._forget_earlier_leader()
+        waited_s = self._last_s - self._fastest_s
+        if waited_s <= _NOISE_SHARE * timeout_s:
+            return inf
+        return self._last_load * _BACKLOG_SHARE * timeout_s / waited_s
+
+    def _forget_earlier_leader(self) -> None:
+        route = self._route()
+        if route != self._measured_route:
+            self._measured_route = route
+            self.forget()

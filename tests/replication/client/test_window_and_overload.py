@@ -1,0 +1,225 @@
+"""The client's queue before a modelled node: its window covers the distance, and overload costs only the excess."""
+
+import asyncio
+from collections import Counter
+from functools import partial
+from math import inf
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine import Client, ExchangeClient
+from matchengine.errors import NotSentError, StoppedError, UnknownOutcomeError
+from matchengine.replication.client.batching import MAX_WAIT_S, Batcher, Call
+from matchengine.replication.client.commands.session import TIMEOUT_S, SessionState
+from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow, room_for
+from matchengine.replication.host.link_probes import LinkProbes
+from matchengine.replication.sessions import SESSION_OK
+from matchengine.replication.sessions.costs import BACKLOG_S
+from matchengine.v1 import exchange_pb2
+from matchengine.v1 import machine_pb2 as pb
+from matchengine.venue.client.callers import MAX_BATCHED
+from shifted_loop import on_shifted_loop
+
+pytestmark = on_shifted_loop
+
+
+class Node:
+    """Executes batches in their order, ``execute_s`` for each call, half a round trip after they were sent."""
+
+    def __init__(self, execute_s, commit_s=0.0, link_s=0.0):
+        self.loop = asyncio.get_running_loop()
+        self.window = CommandWindow(lambda: link_s)
+        self.term = 1
+        self.free_s = 0.0
+        #: The longest time that another client's command would have waited.
+        self.longest_backlog_s = 0.0
+        self._response = pb.ApplyResponse(execute_s=execute_s, commit_s=commit_s)
+        self._execute_s = execute_s
+        self._one_way_s = (commit_s + link_s) / 2
+
+    def answer_s(self, count):
+        """Take this many calls, and return how long their answer takes."""
+        arrives_s = self.loop.time() + self._one_way_s
+        self.free_s = max(self.free_s, arrives_s) + count * self._execute_s
+        self.longest_backlog_s = max(self.longest_backlog_s, self.free_s - arrives_s)
+        return self.free_s + self._one_way_s - self.loop.time()
+
+    async def send(self, calls):
+        for call in calls:
+            call.is_sent = True
+        await self.loop.takes(self.answer_s(len(calls)))
+        self.window.learn(self._response)
+        for call in calls:
+            call.succeed(self.loop.time() - (call.deadline_s - call.timeout_s))
+        return ()
+
+    def batcher(self, **options):
+        options = {"max_room": BATCH_ROOM, "window": self.window, "route": lambda: self.term} | options
+        return Batcher(self.send, **options)
+
+
+def begin(batcher, room=1):
+    call = Call(TIMEOUT_S, room)
+    batcher.add(call)
+    return call
+
+
+async def offer(make_call, per_s, seconds, step_s=0.005):
+    """Begin calls at a steady rate, and return them."""
+    calls = []
+    for step in range(1, round(seconds / step_s) + 1):
+        while len(calls) < step * step_s * per_s:
+            calls.append(make_call())
+        await asyncio.get_running_loop().passes(step_s)
+    return calls
+
+
+def outcome_of(call):
+    if call.future.exception() is None:
+        return "answered"
+    return "unknown" if call.is_sent else "not sent"
+
+
+async def outcomes_of(calls, step_s=0.02):
+    await asyncio.get_running_loop().runs(asyncio.wait([call.future for call in calls]), step_s)
+    return Counter(map(outcome_of, calls))
+
+
+# --- distance ------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("distance", [{"commit_s": 0.08}, {"link_s": 0.08}, {"commit_s": 0.08, "link_s": 0.07}])
+@pytest.mark.parametrize(("execute_s", "size_bytes", "per_s"), [(0.0004, 10, 1500), (0.00001, 1024, 4000)])
+async def test_commands_that_only_travel_are_no_backlog(distance, execute_s, size_bytes, per_s):
+    batcher = Node(execute_s, **distance).batcher()
+    calls = await offer(partial(begin, batcher, room_for(size_bytes)), per_s, 2)
+    assert await outcomes_of(calls) == {"answered": len(calls)}
+    assert calls[-1].future.result() < sum(distance.values()) + 0.06
+
+
+@pytest.mark.parametrize("commit_s", [0, 0.08, 0.8])
+async def test_a_burst_queues_no_more_at_a_distant_node_than_at_a_near_one(commit_s):
+    node = Node(0.0002, commit_s)
+    batcher = node.batcher()
+    calls = [begin(batcher) for _ in range(3000)]
+    assert await outcomes_of(calls, MAX_WAIT_S) == {"answered": 3000}
+    assert node.longest_backlog_s < 1.1 * BACKLOG_S
+
+
+@pytest.mark.parametrize(
+    ("others", "commit_s"),
+    [
+        ([], 0),
+        ([[0.001], [0.08]], 0.001),
+        ([None, [0.08]], 0.08),
+        ([None, None], 0),
+        ([[0.001, 0.001, 0.08, 0.09], [0.2]], 0.08),
+        ([[0.001, 0.001, 0.001, 3], [0.2]], 0.001),
+        ([[0.001], [0.03], [0.08], [0.08]], 0.03),
+    ],
+)
+async def test_a_commit_takes_the_round_trip_to_the_nearest_majority(others, commit_s):
+    probes = LinkProbes(None)
+    probes._samples = {str(number): samples for number, samples in enumerate(others) if samples}
+    probes._samples["non-voter"] = [0.0001]
+    assert probes._round_trip_to_majority_s(["own", *map(str, range(len(others)))]) == commit_s
+
+
+async def test_calls_wait_for_a_fuller_batch_again_after_one_wait_has_run_out():
+    loop = asyncio.get_running_loop()
+    sizes = []
+
+    async def send(calls):
+        sizes.append(len(calls))
+        await asyncio.Event().wait()
+
+    batcher = Batcher(send, max_room=BATCH_ROOM, prompt_batches=1)
+    calls = await offer(partial(begin, batcher), 4 / MAX_WAIT_S, 5 * MAX_WAIT_S, step_s=MAX_WAIT_S / 4)
+    await loop.passes(MAX_WAIT_S)
+    await batcher.stop(StoppedError())
+    assert await outcomes_of(calls) == {"not sent": sum(sizes)}
+    assert min(sizes[1:-1]) >= 4
+
+
+# --- overload ------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("capacity", "options"),
+    [
+        (50, {}),
+        (5, {}),
+        (200, {"max_room": MAX_BATCHED, "window": None}),
+        (200, {"max_room": inf, "max_in_flight": 1, "window": None}),
+    ],
+    ids=["library", "very slow commands", "exchange", "gateway"],
+)
+async def test_overload_costs_only_the_excess(capacity, options):
+    batcher = Node(1 / capacity).batcher(**options)
+    outcomes = await outcomes_of(await offer(partial(begin, batcher), 3 * capacity, 30, step_s=0.01))
+    assert outcomes["answered"] > 0.9 * 36 * capacity
+    assert outcomes["unknown"] < 0.05 * outcomes["answered"]
+    assert await outcomes_of([begin(batcher) for _ in range(capacity)]) == {"answered": capacity}
+
+
+@pytest.mark.parametrize("stalls", [["election"], ["pause"], ["election", "election"], ["pause", "election"]])
+@pytest.mark.parametrize("options", [{}, {"max_in_flight": 1}])
+async def test_a_slow_batch_refuses_nothing_afterwards(stalls, options):
+    node = Node(0.0001)
+    batcher = node.batcher(**options)
+    for_each_s = 9 / len(stalls)
+    calls = await offer(partial(begin, batcher), 200, 0.1)
+    node.free_s = node.loop.time() + for_each_s
+    for stall in stalls:
+        calls += await offer(partial(begin, batcher), 20, for_each_s - 0.1, step_s=0.05)
+        node.term += stall == "election"
+        node.free_s += for_each_s * (node.loop.time() < 5)
+        await node.loop.passes(0.1)
+    calls += await offer(partial(begin, batcher), 200, 1)
+    assert await outcomes_of(calls) == {"answered": len(calls)}
+
+
+async def test_commands_that_take_most_of_their_timeout_are_still_sent():
+    batcher = Node(0.0001, commit_s=0.85 * TIMEOUT_S).batcher()
+    calls = await offer(partial(begin, batcher), 2, 3 * TIMEOUT_S, step_s=0.1)
+    assert await outcomes_of(calls) == {"answered": len(calls)}
+
+
+def connect(client, node, response):
+    """Give the client an open session whose stream leads to ``node``."""
+    session = client.session
+    commands = session.driver.commands
+
+    def write():
+        while (numbered := commands.next_to_write()) is not None:
+            take = partial(session.driver.take, stream, numbered.sequence, SESSION_OK, response)
+            node.loop.call_later(node.answer_s(1), take)
+
+    stream = session.driver._stream = SimpleNamespace(write=write, cancel=lambda: None)
+    session._nodes = SimpleNamespace(answered=lambda _leader: None)
+    session._opening.has_succeeded = True
+    session.state = SessionState.OPEN
+    session.conversing(on=True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "call"),
+    [
+        (Client, lambda client: client.apply(b"x")),
+        (Client, lambda client: anext(client.slices(b"x"))),
+        (ExchangeClient, lambda client: client.apply([exchange_pb2.Command(account=1)])),
+    ],
+)
+async def test_an_overloaded_client_says_which_calls_it_has_not_sent(kind, call):
+    node = Node(0.05)
+    client = kind("127.0.0.1:1")
+    connect(client, node, pb.ApplyResponse() if kind is Client else exchange_pb2.SubmitResponse())
+    tasks = await offer(lambda: asyncio.ensure_future(call(client)), 60, 30, step_s=0.02)
+    await node.loop.runs(asyncio.wait(tasks))
+    errors = Counter(type(task.exception()) for task in tasks)
+    assert errors[type(None)] > 0.9 * 36 * 20
+    assert errors[UnknownOutcomeError] < 0.05 * errors[NotSentError]
+    texts = {str(task.exception()) for task in tasks}
+    assert "the cluster is too busy to answer within 10 s; the command was not sent, and has no effect" in texts
+    await client.close()
