@@ -32,6 +32,7 @@ from benchmarks import (
     latency,
     markets,
     order_books,
+    overload,
     readers,
     recovery,
     single_orders,
@@ -57,6 +58,7 @@ GROUPS = {
         "single": single_orders.clients,
         "latency": latency.curves,
         "distance": distance.round_trips,
+        "overload": overload.bursts,
         "batches": batches.cluster,
         "failover": recovery.failover,
         "book": recovery.large_book,
@@ -92,7 +94,7 @@ _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
 #: These parts bring candles, orders or commands of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses", "distance")
+_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses", "distance", "overload")
 #: The figures of these parts vary so little that their third digit counts.
 _PRECISE = (COSTS, "distance")
 
@@ -103,7 +105,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "parts", nargs="*", metavar="PART", help=f"{COUNTS}, {COSTS}, a part or a group of parts ({groups})"
     )
-    parser.add_argument("--rounds", type=int, choices=range(1, 10), help=f"default: {MIN_ROUNDS}, or 1 with --quick")
+    parser.add_argument("--rounds", type=int, help=f"default: {MIN_ROUNDS}, or 1 with --quick")
     output = parser.add_mutually_exclusive_group()
     output.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
     output.add_argument("--write", action="store_true", help="write the figures of the named parts into their pages")
@@ -115,6 +117,8 @@ def _parser() -> argparse.ArgumentParser:
 def _options(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
     """The checked options, with their defaults, and with the parts in place of their groups."""
     options = parser.parse_args(arguments)
+    if options.rounds is not None and options.rounds < 1:
+        parser.error(f"--rounds: {options.rounds} is less than 1")
     options.write |= not (options.parts or options.quick)
     counted = [part for part in options.parts if part in COUNTED]
     options.is_timed = not counted
@@ -219,6 +223,7 @@ def main(arguments: list[str]) -> None:
         plan = counts.counted_plan(options.beside)
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
+        sizes |= {"burst_s": 0.3, "scanned_prices": 10_000}
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )

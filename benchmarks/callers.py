@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from subprocess import PIPE, Popen, check_output
 
@@ -30,11 +31,18 @@ async def of_one_client(plan: Plan) -> Rows:
 
 
 def _rates(plan: Plan, backend: ClusterEngine, release: Release) -> dict[str, Figures]:
+    with machine_nodes(backend, release) as addresses:
+        command = release.python(_PROGRAM, "client", addresses, str(plan.warm_up_s), str(plan.seconds))
+        return json.loads(check_output(command))
+
+
+@contextmanager
+def machine_nodes(backend: ClusterEngine, release: Release) -> Iterator[str]:
+    """The addresses of three new nodes of the machine ``Texts``, with commas between them."""
     addresses = ",".join(free_addresses(3))
     with quiet_directory() as directory, ExitStack() as nodes:
         for number in range(3):
             command = release.python(_PROGRAM, "node", addresses, str(number), str(directory), backend)
             node = nodes.enter_context(Popen(command, stdin=PIPE))
             nodes.callback(node.kill)
-        command = release.python(_PROGRAM, "client", addresses, str(plan.warm_up_s), str(plan.seconds))
-        return json.loads(check_output(command))
+        yield addresses

@@ -24,15 +24,19 @@ _KEYS = [f"key-{number}" for number in range(500)]
 _VALUE = "v" * 48
 
 
-class Assign(msgspec.Struct):
+class Assign(msgspec.Struct, omit_defaults=True):
     key: str
     text: str
+    #: How long the command takes.  It sleeps, so that three nodes leave the cores to their clients.
+    work_s: float = 0.0
 
 
 class Texts(Machine[Assign, int]):
     texts: dict[str, str] = msgspec.field(default_factory=dict)
 
     def execute(self, command: Assign) -> int:
+        if command.work_s:
+            time.sleep(command.work_s)
         self.texts[command.key] = command.text
         return len(self.texts)
 
@@ -50,7 +54,7 @@ async def _read(client: MachineClient, key: str) -> None:
         raise RuntimeError(f"a read has returned {text!r}")
 
 
-async def _rate(call: Callable[[str], Awaitable[None]], callers: int, seconds: float) -> float:
+async def rate_of(call: Callable[[str], Awaitable[None]], callers: int, seconds: float) -> float:
     """Calls per second, from the start of the first call to the end of the last."""
     began_s = time.perf_counter()
 
@@ -70,9 +74,9 @@ async def _run_client(addresses: str, warm_up_s: str, seconds: str) -> None:
     async with MachineClient(Texts, addresses, timeout_s=60) as client:
         await asyncio.gather(*(_write(client, key) for key in _KEYS))
         for unit, call in (("writes/s", partial(_write, client)), ("reads/s", partial(_read, client))):
-            await _rate(call, 1, float(warm_up_s))
+            await rate_of(call, 1, float(warm_up_s))
             for load, callers in _LOADS.items():
-                rates[load][unit] = await _rate(call, callers, float(seconds))
+                rates[load][unit] = await rate_of(call, callers, float(seconds))
     print(json.dumps(rates))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 
 import aetcd
@@ -12,6 +13,7 @@ from benchmarks import fix
 from benchmarks.bots import BotVenue
 from benchmarks.callers_pass import Assign, Texts
 from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, can_run, program, quiet_directory, slow_links
+from benchmarks.distant_node import distant_node
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.flow import SYMBOL
 from benchmarks.loops import Caller, first_requests, open_loop
@@ -34,6 +36,13 @@ _BOTS = 200
 _KEYS = 500
 _VALUE = "v" * 48
 _WRITE = "a write"
+_LARGE_VALUE = "v" * 1000
+_LARGE_WRITE = "a write of 1 kB"
+_LARGE_RATES = (1000,)
+_WORK_S = 0.0004
+_WORK_RATES = (800,)
+#: Large and slow writes are measured this many times as long, because too small a window shows as a growing queue.
+_LONGER = 3
 
 
 async def round_trips(plan: Plan) -> Rows:
@@ -79,23 +88,59 @@ def _key(number: int) -> str:
 async def _ours(backend: ClusterEngine, plan: Plan) -> dict[str, float] | str:
     if not can_run(backend):
         return NEEDS_GO
-    return await _writes(plan, backend) | await _orders(plan, backend)
+    return await _writes(plan, backend) | await _forwarded_writes(plan, backend) | await _orders(plan, backend)
 
 
 async def _writes(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
+    async def write(text: str, number: int, *, work_s: float = 0.0, has_id: bool = False) -> None:
+        await client.apply(Assign(_key(number), text, work_s), request_id=str(number) if has_id else None)
+
+    async with _distant_machine(backend, processes=3) as (addresses, _), MachineClient(Texts, addresses) as client:
+        medians = await _measure(plan, _WRITE, [partial(write, _VALUE)] * _IN_FLIGHT)
+        for call, caller, rates in (
+            ("a write that takes 0.4 ms", partial(write, _VALUE, work_s=_WORK_S), _WORK_RATES),
+            (_LARGE_WRITE, partial(write, _LARGE_VALUE), _LARGE_RATES),
+            (f"{_LARGE_WRITE} with a request id", partial(write, _LARGE_VALUE, has_id=True), _LARGE_RATES),
+        ):
+            medians |= await _measure(_longer(plan), call, [caller] * _IN_FLIGHT, rates)
+        return medians
+
+
+async def _forwarded_writes(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
+    """The callers need a follower in their own process.  It starts last, when the other two have elected a leader."""
+
+    async def write(number: int) -> None:
+        await follower.apply(Assign(_key(number), _LARGE_VALUE), forward=True)
+
+    async with _distant_machine(backend, processes=2) as (_, (arguments,)), distant_node(*arguments) as follower:
+        medians = await _measure(_longer(plan), f"{_LARGE_WRITE}, forwarded", [write] * _IN_FLIGHT, _LARGE_RATES)
+        if follower.is_leader:
+            raise RuntimeError("the node that should forward has become the leader")
+        return medians
+
+
+def _longer(plan: Plan) -> Plan:
+    return replace(plan, seconds=plan.seconds * _LONGER)
+
+
+@asynccontextmanager
+async def _distant_machine(
+    backend: ClusterEngine, processes: int
+) -> AsyncIterator[tuple[list[str], list[tuple[str, ...]]]]:
+    """Three new members behind links, of which the first ``processes`` run.
+
+    Yields the addresses for a client beside the leader, and the arguments of ``distant_node`` for each other member.
+    """
     targets = free_addresses(3)
     async with AsyncExitStack() as stack:
         directory = stack.enter_context(quiet_directory())
         links = await stack.enter_async_context(slow_links(targets, ROUND_TRIP_S))
-        for number, target in enumerate(targets):
-            arguments = (str(directory), ",".join(links), str(number), target, backend)
+        members = [
+            (str(directory), ",".join(links), str(number), target, backend) for number, target in enumerate(targets)
+        ]
+        for arguments in members[:processes]:
             await stack.enter_async_context(program("distant_node", *arguments))
-        client = await stack.enter_async_context(MachineClient(Texts, await _from_beside_the_leader(targets, links)))
-
-        async def write(number: int) -> None:
-            await client.apply(Assign(_key(number), _VALUE))
-
-        return await _measure(plan, _WRITE, [write] * _IN_FLIGHT)
+        yield await _from_beside_the_leader(targets, links), members[processes:]
 
 
 async def _orders(plan: Plan, backend: ClusterEngine) -> dict[str, float]:

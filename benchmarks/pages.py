@@ -105,15 +105,18 @@ def comparison(samples: Samples, version: str) -> str:
 
 
 def _compared_cells(ours: list[float], theirs: list[float]) -> list[str]:
-    """The ratio is taken from the medians as they are printed, so a reader who divides them gets the same."""
+    """The ratio is taken from the medians as they are printed, so a reader who divides them gets the same.
+
+    A figure of the earlier release that is zero has no ratio.
+    """
     our_median = _significant(median(ours), 3)
     their_median = _significant(median(theirs), 3)
-    ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+    ratios = [our / their for our, their in zip(ours, theirs, strict=True) if their]
     return [
         rounded(our_median, 3),
         rounded(their_median, 3),
-        _ratio(our_median / their_median),
-        f"{_ratio(min(ratios))}\N{EN DASH}{_ratio(max(ratios))}",
+        _ratio(our_median / their_median) if their_median else "",
+        f"{_ratio(min(ratios))}\N{EN DASH}{_ratio(max(ratios))}" if ratios else "",
     ]
 
 

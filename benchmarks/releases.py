@@ -22,8 +22,8 @@ class Release:
     interpreter: str
 
     def python(self, *arguments: str) -> list[str]:
-        """The command that runs its Python on its source."""
-        return ["env", f"PYTHONPATH={self.directory / 'src'}", self.interpreter, "-P", *arguments]
+        """The command that runs its Python on its source, with the benchmarks of this checkout on its path."""
+        return ["env", f"PYTHONPATH={self.directory / 'src'}:{ROOT}", self.interpreter, "-P", *arguments]
 
     def has_futures(self) -> bool:
         return (self.directory / "src/matchengine/exchange/futures").is_dir()

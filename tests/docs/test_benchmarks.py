@@ -19,6 +19,7 @@ from benchmarks import (
     history,
     loops,
     order_books,
+    overload_pass,
     pages,
     releases,
     word_tracker,
@@ -26,6 +27,7 @@ from benchmarks import (
 from benchmarks.peers import PEER_RATIOS, Cell
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
+from matchengine import BusyError, NotSentError, UnknownOutcomeError
 from matchengine.exchange.codec import CommandType, unpack_batch
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -36,6 +38,7 @@ COMPARED = [
     "bots",
     "fix",
     "single",
+    "overload",
     "batches",
     "engine",
     "history",
@@ -166,6 +169,32 @@ async def test_the_distance_has_a_column_for_each_program_and_names_one_that_is_
     ]
 
 
+def test_the_worst_window_of_an_overload_may_come_after_its_burst():
+    """Ten calls succeed each second, but none from 22 to 27 s.  The overload ends at 30 s."""
+    successes_s = [tenth / 10 for tenth in range(1, 400) if not 220 < tenth <= 270]
+    mean, worst = overload_pass.success_rates(successes_s, 30, 5)
+    assert mean == pytest.approx(250 / 30)
+    assert worst == 0
+
+
+@pytest.mark.parametrize(
+    ("error", "is_unknown"), [(UnknownOutcomeError, True), (NotSentError, False), (BusyError, False)]
+)
+async def test_an_overloaded_caller_repeats_its_id_and_counts_only_what_may_have_been_executed(error, is_unknown):
+    ids = []
+
+    async def attempt(_number, request_id):
+        ids.append(request_id)
+        if len(ids) < 3:
+            raise error("no response")
+
+    burst = overload_pass.Burst(attempt, 0.01, has_ids=True)
+    await burst._call(7)
+    assert ids == ["7"] * 3
+    assert len(burst._successes_s) == 1
+    assert burst._unknown_calls == ({7} if is_unknown else set())
+
+
 async def order_book_rows(monkeypatch, *, installed, volume_of_nanobook=7):
     async def fed(command, _batches):
         *_, book, _measure, _size = command
@@ -217,6 +246,10 @@ def test_a_comparison_names_both_versions_and_has_the_ratio_of_the_medians():
         "| beside 0.4.0 | figure | 0.5.0 | 0.4.0 | ratio | in single rounds |",
         "| bots | orders/s | 1,450 | 1,450 | 1.00 | 0.50-2.07 |",
     ]
+
+
+def test_a_figure_of_the_earlier_release_that_is_zero_has_no_ratio():
+    assert pages.comparison({"bots": rounds_beside((5, 0))}, "0.5.0").endswith("| 5.00 | 0 |  |  |")
 
 
 def check_ratios(text):
@@ -422,6 +455,14 @@ def test_nothing_is_written_from_few_rounds_or_on_a_busy_machine(changed, monkey
         bench.main(["failover", "--write"])
     bench.main(["failover"])
     assert changed() == {}
+
+
+def test_any_positive_number_of_rounds_is_measured(changed, capsys):
+    bench.main(["failover", "--write", "--rounds", "20"])
+    assert "in 20 rounds" in changed()["failover"]
+    with pytest.raises(SystemExit, match="2"):
+        bench.main(["failover", "--rounds", "0"])
+    assert "--rounds: 0 is less than 1" in capsys.readouterr().err
 
 
 def test_samples_that_were_only_printed_cannot_be_written_later(changed, tmp_path, capsys):
