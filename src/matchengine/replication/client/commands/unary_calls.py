@@ -6,17 +6,15 @@ Such a call is made when its command is first in the queue; :mod:`client.command
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import Any, Protocol, cast
 
 import grpc
 
 from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.replication.client.commands.command_queue import LoneCommand, MovedError, NumberedCommand
+from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.commands.tickets import Ticket
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
-
-if TYPE_CHECKING:
-    from matchengine.replication.client.commands.session import ClientSession
 
 
 class UnaryCall(Protocol):
@@ -32,19 +30,34 @@ class UnaryCall(Protocol):
         ...
 
 
+class Session(Protocol):
+    """What the calls need of their :class:`~client.commands.session.ClientSession`."""
+
+    driver: SessionDriver[Any, Ticket[Any]]
+
+    @property
+    def has_stream(self) -> bool:
+        """Whether a stream to the leader is ready for commands."""
+        ...
+
+    def answered(self, ticket: Ticket[Any], response: Any, known: int) -> None:
+        """Complete a command."""
+        ...
+
+
 class UnaryCalls:
     """The unary calls of ``session``, one at a time."""
 
-    def __init__(self, session: ClientSession[Any, Any], calls: Calls) -> None:
+    def __init__(self, session: Session, calls: Calls) -> None:
         self._session = session
         self._calls = calls
         self._task: asyncio.Task[None] | None = None
 
     def call_if_due(self) -> None:
         """Make the call that is first in the queue, if there is a leader and the stream cannot carry the call."""
-        session = self._session
-        if session.has_stream and (numbered := session.driver.commands.next_to_call()) is not None:
-            self._task = self._calls.spawn(self._call_once(numbered, session.leader))
+        driver = self._session.driver
+        if self._session.has_stream and (numbered := driver.commands.next_to_call()) is not None:
+            self._task = self._calls.spawn(self._call_once(numbered, driver.leader))
 
     def send_next(self) -> None:
         """Send what is due after a change of the queue, as a call or on the stream."""
@@ -84,19 +97,19 @@ class UnaryCalls:
 
     async def _attempt(self, call: UnaryCall, lone: LoneCommand[Any, Ticket[Any]], leader: str) -> Any:
         """The response, or None if the command must be sent again.  Raises the errors of :class:`LoneCommand`."""
-        session = self._session
+        driver = self._session.driver
         try:
             channel = self._calls.channels.get(leader)
-            calling = call.send(channel, session.session_id, lone.sequence, session.acknowledged)
+            calling = call.send(channel, driver.commands.session_id, lone.sequence, driver.commands.acknowledged)
             response = await self._calls.while_leading(leader, calling)
             lone.answered(response.sequence, response.status)
         except MovedError:
-            session.driver.moved_from(leader, "")
+            driver.moved_from(leader, "")
         except grpc.aio.AioRpcError as error:
             failed = failure(error)
             lone.failed(failed)
             if failed.may_retry:
-                session.driver.moved_from(leader, failed.hint)
+                driver.moved_from(leader, failed.hint)
         else:
             return response
         return None

@@ -16,8 +16,8 @@ from matchengine.v1 import machine_pb2 as pb
 #: 1,024 answers that a session may hold.
 BATCH_ROOM: Final = 120
 _MAX_COMMANDS: Final = FULL_BATCHES * BATCH_ROOM
-#: With this, a full batch has at most 60 KiB, and fits into one request of a bundle.
-_BYTES_PER_ROOM: Final = 512
+#: A node needs about as long for this many bytes as for a further small command.
+_BYTES_PER_ROOM: Final = 256
 
 
 def room_for(size_bytes: int) -> int:
