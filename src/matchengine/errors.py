@@ -37,7 +37,7 @@ class UnknownOutcomeError(MatchEngineError):
 
 
 class NotSentError(UnknownOutcomeError):
-    """The call timed out before its command left the client, so that command has no effect.
+    """The call timed out, or would have, before its command left the client.  That command has no effect.
 
     It derives from UnknownOutcomeError so that one handler catches every timeout.
     """

@@ -6,14 +6,14 @@ from manual_scheduler import ManualScheduler
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
-from matchengine.replication.ingress.linearizable_read import MAX_QUESTIONS, SharedReads
+from matchengine.replication.ingress.linearizable_read import MAX_QUESTIONS, BatchedReads
 
 
 class Follower:
     def __init__(self):
         self.questions, self.answers, self.due = [], {}, []
         self.scheduler = ManualScheduler(self.due.append)
-        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)), self.scheduler)
+        self.reads = BatchedReads(lambda address, done: self.questions.append((address, done)), self.scheduler)
 
     def read(self, address, *names):
         for name in names:

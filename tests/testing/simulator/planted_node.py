@@ -28,7 +28,7 @@ from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.replication.client.commands.command_queue import CommandQueue
 from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.ingress import linearizable_read
-from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.replica import Replica
@@ -53,8 +53,8 @@ NODE = (
     Planted("a node reads before it has applied the read index", "thesis 6.4", "linearizable reads",
             replaced(linearizable_read, "wait_readable", read_what_is_here), ELECTIONS, habits=steady),
     Planted("a follower's read joins the question that is in flight", "thesis 6.4", "linearizable reads",
-            several(replaced(SharedReads, "_limit_wait", never),
-                    edited(SharedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
+            several(replaced(BatchedReads, "_limit_wait", never),
+                    edited(BatchedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
             (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=like(steady, think_us=5000), seed=7),
     Planted("answered calls are kept", "", "bounded memory",
             edited(Replica._respond, {"self._calls.pop(respond.token)": "self._calls[respond.token]"}),

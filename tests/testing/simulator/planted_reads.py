@@ -7,7 +7,7 @@ from plants import join_round
 
 from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
-from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.venue.server import accounts, market_data
 
@@ -34,8 +34,8 @@ READS = (
     Planted("a later message joins the leader's round that has begun", "thesis 6.4", "confirmed reads",
             around(ReadRounds, "add", join_round), (F.DELAY, F.SLOW_LINK), habits=hurried),
     Planted("a later message joins the follower's question that is in flight", "thesis 6.4", "linearizable reads",
-            several(replaced(SharedReads, "_limit_wait", never),
-                    edited(SharedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
+            several(replaced(BatchedReads, "_limit_wait", never),
+                    edited(BatchedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
             (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=3),
     # --- grants ---
     Planted("only the first read of a message needs a grant", "", "granted accounts",

@@ -20,7 +20,7 @@ from matchengine.replication.contracts.backend import EngineStatus, Failure, Out
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.raft.types import Index, Server, ServerId
 from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.replication.transport.pending import BROKEN, is_timeout, raise_if_cancelled
@@ -145,7 +145,7 @@ class LeaderReader:
         self._timeout = LinkTimeout(silence_s)
         self._channel_to = channel_to
         self._is_closed = False
-        self._reads = SharedReads(self._start, RUNNING_LOOP)
+        self._reads = BatchedReads(self._start, RUNNING_LOOP)
         #: The questions in flight, each with the address of its leader.
         self._questions: dict[asyncio.Task[int | Failure], str] = {}
 

@@ -45,12 +45,12 @@ async def wait_readable(node: ReadSource, index: Index) -> Index:
     return node.applied
 
 
-# --- shared reads --------------------------------------------------------------------------
+# --- batched reads -------------------------------------------------------------------------
 # If each read asked its own question, a busy leader could not answer a few hundred of them within their timeout.  They
 # would all fail, be retried by their clients, and fail again.
 
 
-class SharedReads:
+class BatchedReads:
     """Gets read indexes from the leader, with one question for all the reads that are waiting.
 
     ``ask(leader_address, done)`` requests one read index, and must call ``done`` exactly once, even on failure.  A

@@ -1,7 +1,7 @@
 """The gRPC services of a node.
 
 :func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  The groups
-of every node (peers, status, administration, shared reads, health, reflection) always come with it.
+of every node (peers, status, administration, batched reads, health, reflection) always come with it.
 """
 
 from __future__ import annotations

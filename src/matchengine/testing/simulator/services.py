@@ -19,7 +19,7 @@ from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
-from matchengine.replication.ingress.linearizable_read import SharedReads
+from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.ingress.request_stream import RequestStream, answer
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
@@ -138,7 +138,7 @@ class _IngressNode:
         self._process = process
         self._network = network
         self.commands = _ObservedCommands(process)
-        self._reads = SharedReads(self._ask_leader, Scheduler(process.before_pump, process.later, process.now_s))
+        self._reads = BatchedReads(self._ask_leader, Scheduler(process.before_pump, process.later, process.now_s))
 
     @property
     def is_leader(self) -> bool:
