@@ -1,6 +1,7 @@
 """A closed client of the exchange holds no connection, even while the program still refers to it and to its errors."""
 
 import asyncio
+from contextlib import aclosing
 
 import msgspec
 import pytest
@@ -9,7 +10,7 @@ from tests.replication.client.conftest import ExchangeCluster
 from async_waiting import until
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, sync
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError
+from matchengine.errors import NoLeaderError, RefusedError, StoppedError
 from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.server.batches import OrderRate
@@ -45,9 +46,15 @@ async def depth(reader):
 
 
 async def follow(reader):
-    books = aiter(reader.follow("ACME"))
-    await anext(books)
+    """A feed that the program still holds keeps its connection until it is closed."""
+    async with aclosing(aiter(reader.follow("ACME"))) as books:
+        await anext(books)
     return books
+
+
+async def leave_a_feed(reader):
+    async for _ in reader.follow("ACME"):
+        break
 
 
 async def be_refused(reader):
@@ -81,7 +88,7 @@ async def test_after_binary_order_entry(cluster):
         await port.stop()
 
 
-@pytest.mark.parametrize("use", [depth, follow, be_refused])
+@pytest.mark.parametrize("use", [depth, follow, leave_a_feed, be_refused])
 async def test_a_reader_after_any_call(cluster, use):
     async with leaving_no_connection(*cluster.addresses), ExchangeReader(cluster.addresses) as reader:
         _kept = await use(reader)
@@ -105,18 +112,46 @@ async def test_a_reader_with_a_call_in_flight(cluster, use):
                 node.engine.hang()
             call = asyncio.create_task(use(reader))
             await until(lambda: any(node.engine._asked for node in cluster.nodes))
-        with pytest.raises((MatchEngineError, asyncio.CancelledError)) as _kept:
+        with pytest.raises(StoppedError) as _kept:
             await call
 
 
 async def test_a_reader_with_a_subscriber_that_waits(cluster):
     async with leaving_no_connection(*cluster.addresses):
         async with ExchangeReader(cluster.addresses) as reader:
-            books = await follow(reader)
+            books = aiter(reader.follow("ACME"))
+            await anext(books)
             waiting = asyncio.ensure_future(anext(books))
             await depth(reader)
-        with pytest.raises((MatchEngineError, asyncio.CancelledError)) as _kept:
+        with pytest.raises(StoppedError) as _kept:
             await waiting
+
+
+async def test_a_reader_that_is_closed_at_any_step_of_its_first_reads(cluster):
+    async with leaving_no_connection(*cluster.addresses):
+        for turns in range(0, 200, 5):
+            async with ExchangeReader(cluster.addresses) as reader:
+                reads = asyncio.gather(depth(reader), depth(reader), follow(reader), return_exceptions=True)
+                for _ in range(1 + turns):
+                    await asyncio.sleep(0)
+            errors = [each for each in await reads if isinstance(each, BaseException)]
+            assert all(isinstance(error, StoppedError) for error in errors)
+
+
+async def test_a_reader_whose_subscriber_was_cancelled(cluster):
+    async with leaving_no_connection(*cluster.addresses), ExchangeReader(cluster.addresses) as reader:
+        books = aiter(reader.follow("ACME"))
+        await anext(books)
+        waiting = asyncio.ensure_future(anext(books))
+        await depth(reader)
+        waiting.cancel()
+
+
+async def test_a_closed_reader_may_be_used_again(cluster):
+    reader = ExchangeReader(cluster.addresses)
+    for use in (depth, follow, depth):
+        async with leaving_no_connection(*cluster.addresses), reader:
+            await use(reader)
 
 
 async def test_blocking_clients(cluster):

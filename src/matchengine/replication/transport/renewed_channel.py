@@ -6,24 +6,22 @@ at once.
 
 Rules of this file.  A node that is down is dialed only while there are calls for it.  After one failed call, gRPC would
 keep reconnecting, and a few dozen such channels use much of a process's CPU time.  So an unused, failing channel is
-replaced by a new one, which stays idle until its first call.  A closed channel holds no connection, whoever still
-refers to its calls.
+replaced by a new one, which stays idle until its first call.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self, TypeAlias
 from weakref import WeakSet
 
 import grpc
 
-from matchengine.replication.transport.grpc_threads import guarded, note_closed_endpoint
+from matchengine.replication.transport.grpc_threads import note_closed_endpoint
 from matchengine.replication.transport.host_names import HostName
-from matchengine.replication.transport.instrumentation import plain_insecure_channel
 
 #: How old a channel must be before a new call or ``look_up_again`` replaces it to force a DNS lookup.  Until then,
 #: gRPC's own backoff is still short.
@@ -33,10 +31,6 @@ _POLL_S: Final = 1.0
 #: The interval of the check for an unused channel.  A channel that has failed to connect stops dialing after one to
 #: two intervals without a call.
 _UNUSED_S: Final = 0.5
-
-#: The private attribute in which a call of ``grpc.aio`` has its call of gRPC's core.  Should gRPC rename it, the
-#: connections of a closed channel stay open until its calls are collected.
-_CORE_CALL: Final = "_cython_call"
 
 _Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
 
@@ -62,7 +56,6 @@ class RenewedChannel:
         #: Replaced channels, each with a task that closes it once its calls have ended; closing earlier would cancel
         #: them.
         self._replaced: dict[grpc.aio.Channel, asyncio.Task[None]] = {}
-        self._calls_of_replaced = WeakSet[_Call]()
         self._dialing_check: asyncio.TimerHandle | None = None
         self._has_new_calls = False
         self._is_closed = False
@@ -82,7 +75,6 @@ class RenewedChannel:
     def replace(self, channel: grpc.aio.Channel) -> None:
         """Route new calls to ``channel``, which must come from ``make``."""
         self._replaced[self.newest] = asyncio.create_task(self._close_after(self.newest, self._calls))
-        self._calls_of_replaced |= self._calls
         self._use(channel)
 
     async def _close_after(self, channel: grpc.aio.Channel, calls: WeakSet[_Call]) -> None:
@@ -160,7 +152,7 @@ class RenewedChannel:
             self.replace(self.make())
 
     async def close(self, grace: float | None = None) -> None:
-        """See :class:`grpc.aio.Channel`.  Afterwards all calls of this channel count as cancelled."""
+        """See :class:`grpc.aio.Channel`."""
         self._is_closed = True
         if self._dialing_check is not None:
             self._dialing_check.cancel()
@@ -168,8 +160,6 @@ class RenewedChannel:
             waiting.cancel()
         for channel in (*self._replaced, self.newest):
             await channel.close(grace)
-        if calls := [call for call in (*self._calls_of_replaced, *self._calls) if hasattr(call, _CORE_CALL)]:
-            await _release_core_calls(calls)
         note_closed_endpoint()
 
     async def __aenter__(self) -> Self:
@@ -181,19 +171,3 @@ class RenewedChannel:
     def __getattr__(self, name: str) -> Any:
         """Delegate all other attributes to the newest channel."""
         return getattr(self.newest, name)
-
-
-async def _release_core_calls(calls: Sequence[_Call]) -> None:
-    """Cancel ``calls``, and free their calls in gRPC's core, each of which keeps its channel's connection open.
-
-    gRPC frees a core call only together with its Python object.  Dropping our own references to that object would not
-    be enough: the traceback of an error or of a cancelled task may refer to it, and so may an unfinished generator.  So
-    each object gets a stand-in: a core call of another channel, which never dials because the call never starts.
-    """
-    async with guarded(lambda: plain_insecure_channel("127.0.0.1:0")) as unconnected:
-        method: Any = unconnected.unary_unary("/")
-        stand_in = method(b"")
-        stand_in.cancel()
-        for call in calls:
-            call.cancel()
-            setattr(call, _CORE_CALL, getattr(stand_in, _CORE_CALL))

@@ -119,7 +119,7 @@ class ExchangeReads(ReadsInTurn):
                 return answer
             # Nodes differ in their retention, and one that was caught up by a snapshot lacks a range.
             answers[address] = answer
-            best = await judge_gap(self.nodes, route, address, None, forgotten(answer))
+            best = await self.nodes.reads.run(judge_gap(self.nodes, route, address, None, forgotten(answer)))
             if best:
                 from_best = [best, *(each for each in self.next_nodes() if each != best)]
                 status = await self.ask(from_best, lambda stub: journal_status(stub, self.timeout_s), JournalStub)

@@ -116,14 +116,16 @@ class FeedNodes:
                 received_s = clock()
                 subscription.heard(response, is_partial=_is_partial(response))
                 start = behind_gap(response)
-                if start is None or await _is_gap_final(nodes, route, address, response, after(), start):
+                if start is None or await nodes.reads.run(
+                    _is_gap_final(nodes, route, address, response, after(), start)
+                ):
                     yield response
                     route.reached(after())
                     # Not while a gap is open: the stream has to stay with the node that keeps most.
                     if not (route.has_gap or leader()) and spreading.must_leave(address, response):
                         subscription.close()
                         route.begin_round(without=address)
-                    await notice_upgrade(address, nodes.given, nodes.channels)
+                    await nodes.reads.run(notice_upgrade(address, nodes.given, nodes.channels))
                 else:
                     subscription.close()
                 subscription.postpone(clock() - received_s)

@@ -81,7 +81,7 @@ class Subscription:
         while True:
             if self.address:
                 self._route.choose(self.address)
-            _, response = await self._node_loop.first_answer()
+            _, response = await self._nodes.reads.run(self._node_loop.first_answer())
             if response is not EOF:
                 return response
             self.close()
@@ -187,8 +187,9 @@ class Subscription:
         return self._probing
 
     async def _probe(self, route: ReadRoute) -> str:
+        node_loop = NodeLoop(self._nodes, route, self._read_at, route.patience_s)
         try:
-            witness, position = await NodeLoop(self._nodes, route, self._read_at, route.patience_s).first_answer()
+            witness, position = await self._nodes.reads.run(node_loop.first_answer())
         except MatchEngineError:
             return ""  # the stream's own deadline ends the wait
         self._lag.probe_answered(position)

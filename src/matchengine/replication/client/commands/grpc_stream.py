@@ -12,6 +12,7 @@ from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.contracts.failures import CARRIES_CALLS_KEY
 from matchengine.replication.transport.bundles import BundledStream, BundleError
+from matchengine.util.work_in_flight import abandon
 
 if TYPE_CHECKING:
     from matchengine.replication.client.commands.command_queue import NumberedCommand
@@ -45,7 +46,7 @@ class GrpcStream(Generic[C, A]):
         """End the stream."""
         self._session.conversing(on=False)
         for task in self._tasks:
-            task.cancel()
+            abandon(task)
         self._stream.close()
         self._call.cancel()
 

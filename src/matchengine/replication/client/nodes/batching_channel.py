@@ -19,6 +19,7 @@ import grpc
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
+from matchengine.util.work_in_flight import abandon
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
 
@@ -41,8 +42,7 @@ class BatchingChannel:
         self._channel = channel
         self._cluster_id = cluster_id
         self._stream: _Stream | None = None
-        #: The current stream, and earlier ones whose callers may still wait.  The references are weak, because even a
-        #: finished call keeps a replaced connection open for as long as the call exists.
+        #: The current stream, and earlier ones whose callers may still wait.
         self._streams = WeakSet[_Stream]()
         self.stubs = WeakKeyDictionary[Callable[..., Any], Any]()
 
@@ -119,7 +119,7 @@ class _Stream:
         self.has_ended = self.is_to_leader = False
         self._must_end = False
         self._opened_s = loop.time()
-        self._tasks = (loop.create_task(self._send()), loop.create_task(self._receive()))
+        self._tasks = (loop.create_task(self._send(call)), loop.create_task(self._receive(call)))
         self._idle = loop.call_later(IDLE_S, self._end_if_idle, 0)
 
     @property
@@ -161,7 +161,7 @@ class _Stream:
         self._end(None)
         await asyncio.wait(self._tasks)
 
-    async def _send(self) -> None:
+    async def _send(self, call: Any) -> None:
         # If the stream fails, ``_receive`` gets its status and reports the error.
         with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
             while True:
@@ -170,13 +170,13 @@ class _Stream:
                     message = ReadsRequest(cluster_id=self._cluster_id())
                     for number, method, request, timeout_s in self._queue.next_message():
                         message.reads.add(id=number, method=method, request=request, timeout_ms=_ms(timeout_s))
-                    await self._call.write(message)
+                    await call.write(message)
                 self._has_work.clear()
 
-    async def _receive(self) -> None:
+    async def _receive(self, call: Any) -> None:
         ending = None
         try:
-            while (response := await self._call.read()) is not grpc.aio.EOF:
+            while (response := await call.read()) is not grpc.aio.EOF:
                 self.is_to_leader = response.is_leader
                 for result in response.results:
                     self._queue.settle(result.id, result)
@@ -196,9 +196,11 @@ class _Stream:
     def _end(self, result: ReadResult | None) -> None:
         self.has_ended, self.is_to_leader = True, False
         self._idle.cancel()
-        self._call.cancel()
+        if self._call is not None:
+            self._call.cancel()
+        self._call = None  # even a finished call keeps its connection open for as long as the call exists
         for task in self._tasks:
-            task.cancel()
+            abandon(task)
         self._queue.settle_all(result)
 
 

@@ -20,6 +20,7 @@ from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.client.nodes.version_window import is_supported
 from matchengine.util import real_time
+from matchengine.util.work_in_flight import abandon
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 logger = logging.getLogger(__name__)
@@ -183,5 +184,5 @@ async def _statuses_at(
             raise asyncio.CancelledError
     finally:
         for task in asking:
-            task.cancel()
+            abandon(task)
     return {address: found[address] for address in addresses if address in found}

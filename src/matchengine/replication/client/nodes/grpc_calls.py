@@ -18,6 +18,7 @@ from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.client.nodes.status_polls import MAX_PAUSE_S, first_status
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
+from matchengine.util.work_in_flight import drop_frames
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 logger = logging.getLogger(__name__)
@@ -138,6 +139,9 @@ class Calls:
             if limit.expired():
                 raise _unavailable(f"{leader} no longer leads", search.result()) from None
             raise _unavailable(f"the connection to {leader} does not answer", leader) from None
+        except (grpc.aio.AioRpcError, asyncio.CancelledError) as error:
+            drop_frames(error)
+            raise
         finally:
             search.cancel()
 

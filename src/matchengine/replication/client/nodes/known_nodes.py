@@ -19,12 +19,14 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
+from matchengine.errors import StoppedError
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.nodes.batching_channel import stub_on
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.cluster_check import adopt_identity, follow_successor, learn_cluster
 from matchengine.replication.client.nodes.distances import CallTimer, Distances
 from matchengine.util import real_time
+from matchengine.util.work_in_flight import WorkInFlight
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -55,6 +57,8 @@ class KnownNodes:
     ) -> None:
         self.given = tuple(given)
         self.channels = channels
+        #: The reads in flight.  They end before the channels are closed, or they would open new ones.
+        self.reads = WorkInFlight(lambda: StoppedError("the client was closed"))
         #: How many surveys have ended.
         self.surveys = 0
         #: By cluster id, the highest log index in any response to a read.
@@ -80,7 +84,8 @@ class KnownNodes:
             task.cancel()
 
     async def close(self) -> None:
-        """End the surveys, the probes and the connections."""
+        """End the reads, the surveys, the probes and the connections."""
+        await self.reads.stop()
         self.cancel()
         await self.channels.close()
 

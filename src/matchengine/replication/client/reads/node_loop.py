@@ -23,6 +23,7 @@ from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.client.nodes.version_window import may_be_too_old
 from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.client.reads.route import ReadRoute
+from matchengine.util.work_in_flight import abandon, drop_frames
 
 T = TypeVar("T")
 
@@ -80,6 +81,7 @@ class ReadsInTurn:
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
         WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError if all are too old.
+        StoppedError if the client is closed meanwhile.
         A caller that wants to see the read's progress passes its own ``route`` for that ``order``.
         """
         turn = self._turn
@@ -95,6 +97,9 @@ class ReadsInTurn:
 
     async def ask_along(self, route: ReadRoute, call: StubCall[T], stub: NewStub, patience_s: float) -> tuple[str, T]:
         """The next node on ``route`` that answers, and its answer; otherwise as :meth:`ask`."""
+        return await self.nodes.reads.run(self._ask_along(route, call, stub, patience_s))
+
+    async def _ask_along(self, route: ReadRoute, call: StubCall[T], stub: NewStub, patience_s: float) -> tuple[str, T]:
         nodes = self.nodes
         channels = nodes.channels
         read = NodeLoop(
@@ -194,7 +199,7 @@ class NodeLoop(Generic[T]):
         finally:
             self._limit = None
             while self._others:
-                self._others.pop().cancel()
+                abandon(self._others.pop())
         if found is None:
             raise await self._timeout_error(self._nodes, self._route) from self._error
         self._route.answered(found[0])
@@ -222,6 +227,7 @@ class NodeLoop(Generic[T]):
             try:
                 return address, await self._call(address)
             except (grpc.aio.AioRpcError, UnservedError) as error:
+                drop_frames(error)
                 self._error = error
             finally:
                 if timer is not None:

@@ -19,6 +19,7 @@ from matchengine.errors import StoppedError
 from matchengine.replication.client.nodes.connecting import cancellation_check
 from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.replication.client.reads.route import ReadRoute
+from matchengine.util.work_in_flight import abandon
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub
 
@@ -40,7 +41,7 @@ class ClientWatches:
         """End all watches with StoppedError, including those that begin later."""
         self._is_closed = True
         for task in self._tasks:
-            task.cancel()
+            abandon(task)
 
     async def watch(self, request: bytes, reads: ReadsInTurn, leader: Callable[[], str]) -> AsyncGenerator[bytes]:
         """See :meth:`matchengine.Client.watch`.  Each stream is first tried at the ``leader``, if one is known."""
@@ -68,7 +69,7 @@ class ClientWatches:
             raise StoppedError("the client was closed")
         finally:
             self._tasks.discard(task)
-            task.cancel()  # this also keeps asyncio from logging an error that the caller has not waited for
+            abandon(task)  # this also keeps asyncio from logging an error that the caller has not waited for
 
 
 async def _follow(
@@ -87,6 +88,7 @@ async def _follow(
             await _read(begun.stream, route, take)
         finally:
             _cancel(streams)
+            streams.clear()  # the traceback of an error refers to this list
         check_cancelled()
         await asyncio.sleep(min(REOPEN_S, route.patience_s))
 

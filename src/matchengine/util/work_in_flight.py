@@ -1,0 +1,73 @@
+"""Ends asynchronous work, and frees what its frames refer to without the garbage collector.
+
+An exception refers to the frames that it has passed, and a task keeps its exception.  Often one of those frames refers
+to the task again, so only the collector would free them.  That is too late for a gRPC call, which keeps its connection
+open for as long as the call exists, even after its channel is closed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+def drop_frames(error: BaseException) -> None:
+    """Remove the traceback of an expected ``error``, and its link to the error during whose handling it was raised."""
+    error.__traceback__ = None
+    error.__context__ = None
+
+
+def abandon(task: asyncio.Task[Any]) -> None:
+    """Cancel ``task``, and drop the frames of its cancellation once it has ended."""
+    if task.cancel() or task.cancelled():
+        task.add_done_callback(_drop_cancellation)
+
+
+def _drop_cancellation(task: asyncio.Task[Any]) -> None:
+    try:
+        task.exception()
+    except asyncio.CancelledError as error:
+        drop_frames(error)
+
+
+class WorkInFlight:
+    """The work that callers are doing in their own tasks, which :meth:`stop` ends with the result of ``new_error``.
+
+    As with :func:`asyncio.timeout`, only the work is cancelled, and its task continues with the error.
+    """
+
+    def __init__(self, new_error: Callable[[], Exception]) -> None:
+        self._new_error = new_error
+        #: The tasks that are inside :meth:`run`, and whether each has been stopped.
+        self._tasks: dict[asyncio.Task[Any], bool] = {}
+
+    async def run(self, work: Awaitable[T]) -> T:
+        """Return the result of ``work``; calls may be nested."""
+        task = asyncio.current_task()
+        assert task is not None
+        if task in self._tasks:
+            return await work
+        cancellations = task.cancelling()
+        self._tasks[task] = False
+        try:
+            return await work
+        except asyncio.CancelledError as error:
+            drop_frames(error)
+            is_only_stopped = self._tasks[task] and task.cancelling() == cancellations + 1
+            if not is_only_stopped:
+                raise
+        finally:
+            if self._tasks.pop(task):
+                task.uncancel()
+        raise self._new_error()
+
+    async def stop(self) -> None:
+        """End the present work, and give it a turn to cancel the tasks that it has started.  Later work may run."""
+        if tasks := [task for task, is_stopped in self._tasks.items() if not is_stopped]:
+            for task in tasks:
+                self._tasks[task] = True
+                task.cancel()
+            await asyncio.sleep(0)

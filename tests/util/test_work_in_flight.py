@@ -1,0 +1,31 @@
+"""Stopping the work in flight raises the owner's error, and leaves the cancellations of a caller alone."""
+
+import asyncio
+
+import pytest
+
+from matchengine.util.work_in_flight import WorkInFlight
+
+
+async def test_stopped_work_raises_the_error_in_a_task_that_continues():
+    work = WorkInFlight(LookupError)
+
+    async def call():
+        with pytest.raises(LookupError):
+            await work.run(work.run(asyncio.Event().wait()))
+        return await work.run(asyncio.sleep(0, "later work"))
+
+    caller = asyncio.create_task(call())
+    await asyncio.sleep(0)
+    await asyncio.gather(work.stop(), work.stop())
+    assert await caller == "later work"
+    assert not caller.cancelling()
+
+
+async def test_a_caller_that_is_cancelled_as_well_stays_cancelled():
+    work = WorkInFlight(LookupError)
+    caller = asyncio.create_task(work.run(asyncio.Event().wait()))
+    await asyncio.sleep(0)
+    caller.cancel()
+    await work.stop()
+    assert caller.cancelled()
