@@ -84,7 +84,6 @@ class Burst:
             "successes / capacity": mean_rate / capacity,
             "in the worst 5 s": worst_rate / capacity,
             "unknown outcomes": len(self._unknown_calls),
-            "quick again after, s": self._overload_s - self._burst_s,
         }
 
     def _attempt_of(self, number: int) -> Awaitable[None]:

@@ -80,8 +80,9 @@ class Window:
     #: The calls that may wait at the node, and those plus the calls that only travel.
     backlog_calls: float = inf
     max_calls: float = inf
-    #: The most room in flight, in full batches.
+    #: The most room in flight, in full batches.  It does not apply while fewer than ``min_calls`` are in flight.
     max_full_batches: float = FULL_BATCHES
+    min_calls = 0
     #: The node's time for one call.
     call_s = 0.0
 
@@ -184,10 +185,11 @@ class Batcher(Generic[C]):
         window = self._window
         calls = self._calls_in_flight + min(len(self._waiting), self._max_room, window.backlog_calls)
         room = self._room_in_flight + min(self._waiting_room, self._max_room)
-        if calls > window.max_calls or room > window.max_full_batches * self._max_room:
+        full_batches = room / self._max_room if self._calls_in_flight >= window.min_calls else 0
+        if calls > window.max_calls or full_batches > window.max_full_batches:
             return False
         # The rest of the window is for calls that travel.  If they left at once, they would queue at the node together.
-        is_beyond_backlog = calls > window.backlog_calls or room > FULL_BATCHES * self._max_room
+        is_beyond_backlog = calls > window.backlog_calls or full_batches > FULL_BATCHES
         if is_beyond_backlog and not self._has_waited:
             return False
         newest = next(reversed(self._in_flight.values()))

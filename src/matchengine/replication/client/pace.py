@@ -16,7 +16,7 @@ from typing import Final
 _MARGIN_FACTOR: Final = 3
 _MARGIN_SHARE: Final = 0.1
 #: The calls in flight cannot be taken back, so they may wait for each other for only this share of their timeout.
-_BACKLOG_SHARE: Final = 0.25
+_BACKLOG_SHARE: Final = 0.1
 #: A wait below this share of the timeout may be noise, and says nothing about a larger load.
 _NOISE_SHARE: Final = 0.025
 

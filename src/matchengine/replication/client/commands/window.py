@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 from matchengine.replication.client.batching import FULL_BATCHES, Window
-from matchengine.replication.sessions.costs import BACKLOG_S, UNKNOWN_COST_S, window_for, window_s
+from matchengine.replication.sessions.costs import BACKLOG_S, MIN_WINDOW, UNKNOWN_COST_S, window_for, window_s
 from matchengine.v1 import machine_pb2 as pb
 
 #: The room of a full batch.  ``FULL_BATCHES`` of them, and the rest of the default ``window`` argument, stay below the
@@ -17,7 +17,7 @@ from matchengine.v1 import machine_pb2 as pb
 BATCH_ROOM: Final = 120
 _MAX_COMMANDS: Final = FULL_BATCHES * BATCH_ROOM
 #: A node needs about as long for this many bytes as for a further small command.
-_BYTES_PER_ROOM: Final = 256
+_BYTES_PER_ROOM: Final = 768
 
 
 def room_for(size_bytes: int) -> int:
@@ -27,6 +27,8 @@ def room_for(size_bytes: int) -> int:
 
 class CommandWindow(Window):
     """Follows the costs that the leader reports.  ``link_s()`` is the round trip between the client and the leader."""
+
+    min_calls = MIN_WINDOW
 
     def __init__(self, link_s: Callable[[], float]) -> None:
         self._link_s = link_s
