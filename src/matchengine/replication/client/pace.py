@@ -50,13 +50,15 @@ class Pace:
         self._last_s = 0.0
         self._last_load = 0.0
 
-    def began(self, call: object, now_s: float, load: float) -> None:
-        """Note that ``call`` is sent.  ``load`` is the amount in flight with it, in any unit."""
+    def began(self, call: object, now_s: float, load: float) -> bool:
+        """Note that ``call`` is sent, and return whether it is timed.  ``load`` is all that is in flight with it."""
+        if self._timed is not None:
+            return False
         self._forget_earlier_leader()
-        if self._timed is None:
-            self._timed = call
-            self._began_s = now_s
-            self._timed_load = load
+        self._timed = call
+        self._began_s = now_s
+        self._timed_load = load
+        return True
 
     def ended(self, call: object, now_s: float) -> None:
         """Note that ``call`` is no longer in flight."""

@@ -114,14 +114,15 @@ class SessionClient(Generic[C, A]):
         """
         self.check(command)
         clock = asyncio.get_running_loop().time
+        deadline_s = clock() + self.timeout_s
         future: asyncio.Future[A] | None = None
         try:
-            async with asyncio.timeout(self.timeout_s) as limit:
+            async with asyncio.timeout_at(deadline_s) as limit:
 
                 def heard(_response: object) -> None:
                     limit.reschedule(clock() + self.timeout_s)
 
-                future = await self.session.submit(command, heard, deadline_s=clock() + self.timeout_s)
+                future = await self.session.submit(command, heard, deadline_s=deadline_s)
                 return await future
         except TimeoutError as error:
             raise self._no_answer(error, is_sent=future is not None) from None

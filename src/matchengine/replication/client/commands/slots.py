@@ -37,9 +37,10 @@ class Slots:
                 self._release()
         if ticket is not None:
             slot = object()  # not the ticket, which would then refer to itself
-            clock = asyncio.get_running_loop().time
-            self._pace.began(slot, clock(), 1)
-            ticket.on_end += (lambda: self._pace.ended(slot, clock()), self._release)
+            clock = ticket.future.get_loop().time
+            if self._pace.began(slot, clock(), 1):
+                ticket.on_end += (lambda: self._pace.ended(slot, clock()),)
+            ticket.on_end += (self._release,)
         return ticket
 
     def require_time(self, deadline_s: float, timeout_s: float) -> None:
