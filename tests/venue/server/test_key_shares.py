@@ -46,9 +46,16 @@ class Venue:
         self._monkeypatch.setattr(id_admission, "share_holder", lambda: "backend")
         return self._backend.new_order("ACME", BUY, "1", "5", cl_ord_id=2, account=2, request_id=request_id)
 
+    def rest(self, account):
+        """Place an order that rests, without using the memory for ids."""
+        return self._backend.new_order("ACME", BUY, "1", "4", cl_ord_id=9, account=account)
+
     def request(self, account, key=None, orders=1):
+        return self.send([buy(account)] * orders, key)
+
+    def send(self, commands, key=None):
         self._monkeypatch.setattr(id_admission, "share_holder", lambda: "web")
-        return self._gateway.execute([buy(account)] * orders, key=key or new_key())
+        return self._gateway.execute(commands, key=key or new_key())
 
     def click(self, key):
         self._monkeypatch.setattr(id_admission, "share_holder", lambda: "web")
@@ -287,3 +294,56 @@ async def test_a_batch_that_fails_after_its_caller_has_hung_up_frees_its_room_an
         assert not here.node.id_shares._reserved_bytes
         del proposal, pending
         gc.collect()  # an error that asyncio would log fails the test
+
+
+def cancel(account, cl_ord_id=9):
+    return pb.Command(account=account, cancel=pb.CancelOrder(orig_cl_ord_id=cl_ord_id))
+
+
+@pytest.mark.parametrize("is_batched", [True, False])
+@pytest.mark.parametrize("flooding", [[HEAVY], [HEAVY, *range(10, 30)]], ids=["the account", "its gateway too"])
+async def test_an_account_above_its_share_cancels_exactly_once(venue, monkeypatch, is_batched, flooding):
+    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    async with venue() as here:
+        await here.rest(HEAVY)
+        for account in flooding:
+            await here.flood(account)
+        key = new_key()
+        refused, mixed, cancelled = await asyncio.gather(
+            here.request(HEAVY),
+            here.send([cancel(HEAVY), buy(HEAVY)]),
+            here.send([cancel(HEAVY)], key),
+            return_exceptions=True,
+        )
+        assert type(refused) is type(mixed) is AboveShareError
+        assert cancelled[0].exec_type == "4"
+        await here.rest(HEAVY)
+        assert (await here.send([cancel(HEAVY)], key))[0].order_id == cancelled[0].order_id
+        [ended, _] = await here.send([pb.Command(account=HEAVY, cancel_all={})])
+        assert (ended.exec_type, ended.order_id > cancelled[0].order_id) == ("4", True)
+
+
+@pytest.mark.parametrize("is_batched", [True, False])
+async def test_a_flood_of_cancels_stops_no_other_account_and_displaces_nothing(venue, monkeypatch, is_batched):
+    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    async with venue() as here:
+        await here.flood(HEAVY)
+        for _ in range(100):
+            (last,) = await asyncio.gather(here.send([cancel(HEAVY)]), return_exceptions=True)
+        assert isinstance(last, AboveShareError)
+        assert (await here.request(LIGHT))[0].account == LIGHT
+        assert not here.node.machine.forgotten_ns
+
+
+async def test_a_caller_above_its_share_cancels_with_an_id_although_its_orders_are_refused(venue):
+    async with venue() as here:
+        await here.rest(2)
+        for number in range(100):
+            (last,) = await asyncio.gather(here.order(str(number)), return_exceptions=True)
+        assert isinstance(last, BusyError)
+        for _ in range(2):
+            cancelling = here._backend.cancel(9, account=2, request_id="cancel")
+            refused, cancelled = await asyncio.gather(here.order("more"), cancelling, return_exceptions=True)
+            assert isinstance(refused, BusyError)
+            assert cancelled[0].exec_type == "4"
+        assert not here.node.machine.forgotten_ns

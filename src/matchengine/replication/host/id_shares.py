@@ -11,6 +11,9 @@ A gateway is one caller with many clients.  Each of its accounts also counts aga
 caller gains nothing by naming more accounts.  An account may hold a fraction of the gateway's remaining room, so heavy
 accounts are refused before the whole gateway is.
 
+Whoever is above a share must still be able to cancel orders, so cancels may use a larger share.  An account's cancels
+above its share count separately, so that only its own flood of cancels can use up their room.
+
 Each kept answer is charged only once, even if a retry of a request in flight puts its key into two reservations.
 """
 
@@ -18,7 +21,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from heapq import nlargest
 from operator import itemgetter
 from typing import Final, NamedTuple, TypeAlias
@@ -30,6 +33,8 @@ from matchengine.replication.sessions.keyed import OVERHEAD_BYTES, KeptAnswer, b
 
 #: A caller may hold this multiple of the free memory, so a lone caller gets seven eighths of the total.
 _MAX_HELD_PER_FREE: Final = 7
+#: The same for cancels, which thus find half of the memory that a lone caller leaves free.
+CANCELS_HELD_PER_FREE: Final = 15
 #: An account may hold this fraction of its gateway's remaining room, so a lone account gets a quarter of the memory.
 _MAX_HELD_PER_ROOM: Final = 2 / 5
 #: The same ratio for a gateway's spare share, which thus gets a quarter of what all other holders leave free.
@@ -45,13 +50,15 @@ _Holder: TypeAlias = tuple[str, int | None]
 class Reservation(NamedTuple):
     """A command in flight, with the names of its new keys.
 
-    For a gateway, ``by_account(answer)`` returns how many bytes of a kept answer to charge to each account.
+    For a gateway, ``by_account(answer)`` returns how many bytes of a kept answer to charge to each account.  The
+    accounts in ``only_cancelling`` are above a share, so the command has only their cancels.
     """
 
     caller: str
     names: list[bytes]
     by_account: Callable[[KeptAnswer], Mapping[int, int]] | None = None
     max_held_per_free: float = _MAX_HELD_PER_FREE
+    only_cancelling: Container[int] = ()
 
 
 def from_spare_share(caller: str, names: list[bytes]) -> Reservation:
@@ -101,19 +108,23 @@ class IdShares:
         self._reserved_bytes[caller] = reserved_bytes + largest_bytes
         return True
 
-    def refused_accounts(self, caller: str, accounts: Iterable[int], now_ns: int) -> dict[int, str]:
+    def refused_accounts(
+        self, caller: str, accounts: Iterable[int], now_ns: int, *, for_cancels: bool = False
+    ) -> dict[int, str]:
         """The accounts of a gateway that have used up their shares, each with the text of its error."""
         self.update(now_ns)
         gateway_bytes = self._held_bytes.get((caller, None), 0)
+        held_per_free = CANCELS_HELD_PER_FREE if for_cancels else _MAX_HELD_PER_FREE
         # Each byte that the gateway takes also reduces the free memory, and with it the gateway's share.
-        room_bytes = (_MAX_HELD_PER_FREE * self._free_bytes() - gateway_bytes) / (_MAX_HELD_PER_FREE + 1)
+        room_bytes = (held_per_free * self._free_bytes() - gateway_bytes) / (held_per_free + 1)
         max_bytes = max(room_bytes, 0) * _MAX_HELD_PER_ROOM
         if gateway_bytes <= max_bytes:  # fast path: no account can be above its share
             return {}
+        holder = _cancels_at(caller) if for_cancels else caller
         return {
             account: self._refusal(held_bytes, f"account {account}")
             for account in set(accounts)
-            if (held_bytes := self._held_bytes.get((caller, account), 0)) > max_bytes
+            if (held_bytes := self._held_bytes.get((holder, account), 0)) > max_bytes
         }
 
     def release(self, reservation: Reservation) -> None:
@@ -165,11 +176,14 @@ class IdShares:
         name = kept.names[0]
         names.append(name)
         self._charged_names.add(name)
-        parts: list[tuple[int | None, int]] = [(None, bytes_of(kept))]
+        caller = reservation.caller
+        parts: list[tuple[_Holder, int]] = [((caller, None), bytes_of(kept))]
         if reservation.by_account is not None:
-            parts += reservation.by_account(kept).items()
-        for account, size_bytes in parts:
-            holder = (reservation.caller, account)
+            for account, size_bytes in reservation.by_account(kept).items():
+                parts.append(((caller, account), size_bytes))
+                if account in reservation.only_cancelling:
+                    parts.append(((_cancels_at(caller), account), size_bytes))
+        for holder, size_bytes in parts:
             held_in_span[holder] += size_bytes
             self._held_bytes[holder] += size_bytes
 
@@ -188,6 +202,10 @@ class IdShares:
             f"its results of the last {REMEMBERED_S} s take {held_bytes / _MEBIBYTE:.1f} MiB, "
             f"and all others {others_bytes / _MEBIBYTE:.1f} MiB; try again later"
         )
+
+
+def _cancels_at(caller: str) -> str:
+    return f"{caller}, for cancels above a share"
 
 
 def _name_of(caller: str, account: int | None) -> str:

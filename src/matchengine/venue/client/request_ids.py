@@ -64,6 +64,10 @@ class CallerWithId(Caller[pb.Report]):
         self.is_repetition = False
         self.was_too_old = False
 
+    def only_cancels(self) -> bool:
+        """Whether all its commands cancel orders."""
+        return all(command.HasField("cancel") or command.HasField("cancel_all") for command in self.commands)
+
 
 class RequestIds:
     """Executes calls with ids in a ``session``, whose client may want ``full`` reports.  It needs feature level 6.7."""
@@ -134,9 +138,12 @@ class RequestIds:
         is_first_slice = not executed.callers
         if is_first_slice:
             is_above_share = response.statuses[0] == SESSION_STATUS_LATE
+            has_orders = is_above_share and not all(caller.only_cancels() for caller in callers)
             for caller, status in zip(callers, response.statuses[1::2], strict=True):
                 if status == SESSION_STATUS_KEY_USED:
                     caller.is_repetition = True
+                elif status == SESSION_STATUS_LATE and has_orders and caller.only_cancels():
+                    caller.is_sent = False  # it is sent again, and a batch of cancels alone has a larger share
                 elif status == SESSION_STATUS_LATE:
                     caller.fail(above_share(response.above_share.get(NO_OWNER, "")) if is_above_share else too_late())
                 else:

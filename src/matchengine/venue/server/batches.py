@@ -58,15 +58,24 @@ def check_gateway_orders(batch: bytes) -> int:
     """As :func:`check_orders`, for any kind with orders.  The exchange itself checks what follows their records."""
     check_size("packed", len(batch))
     try:
-        orders = unpack_traders(batch)[1] if batch_header(batch).kind == KIND_TRADERS else batch
-        header = batch_header(orders)
+        header = batch_header(_orders_in(batch))
     except ValueError as error:
         raise InvalidArgumentError(f"packed: {error}") from None
     check_layout(batch)
     if header.kind not in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS):
         raise InvalidArgumentError(f"packed: kind {header.kind} is not that of a batch of orders")
-    types = command_types(orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + header.count * COMMAND_BYTES])
-    return len(types) - types.count(CommandType.TERMS)
+    return len(types_in(batch))
+
+
+def types_in(batch: bytes) -> bytes:
+    """The type of each command in a checked batch of orders."""
+    orders = _orders_in(batch)
+    end = BATCH_HEADER_BYTES + batch_header(orders).count * COMMAND_BYTES
+    return command_types(orders[BATCH_HEADER_BYTES:end]).replace(bytes([CommandType.TERMS]), b"")
+
+
+def _orders_in(batch: bytes) -> bytes:
+    return unpack_traders(batch)[1] if batch_header(batch).kind == KIND_TRADERS else batch
 
 
 def check_layout(command: bytes) -> None:

@@ -30,7 +30,6 @@ from matchengine.exchange.codec import (
     unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.grants import first_account
 from matchengine.exchange.layout import KIND_SESSIONS
 from matchengine.exchange.levels import (
     ACCOUNT_FEES,
@@ -149,7 +148,7 @@ class _Batches:
         propose = partial(self._requests.propose, request, packed, key)
         if key is None:
             return await propose(deadline_ns)
-        return await self._ids.propose_keyed(request, key, first_account(packed), propose, deadline_ns)
+        return await self._ids.propose_keyed(request, key, packed, propose, deadline_ns)
 
     async def _propose_requests(self, request: pb.SubmitRequest) -> PendingOutcome:
         """Propose a gateway's batch with a table."""

@@ -98,7 +98,7 @@ class OrderSession:
 
         ApiError -1007 if it does not come: the commands may still take effect, once, within the window of the call.
         ApiError -1021 if they have missed that window.  ApiError -1001 if no leader has got them.  ApiError -1003
-        if their account has used up its share of the cluster's memory for keys.
+        if their account has used up its share of the cluster's memory for keys, unless they are cancels.
         """
         timeout_s = _timeout_of(call)
         for command in commands:
