@@ -34,7 +34,7 @@ NOT_EXPORTED = {
     *("AnswerError", "ImbalanceError", "NoAnswerError", "PositionMovedError", "TargetAwayError"),
     # These are handled inside a node or a client.
     *("BrokenOffError", "BundleError", "DamageError", "FormatError", "MovedError", "NewerLayoutError"),
-    *("NotRegularError", "NotServedError", "UnservedError", "WireError"),
+    *("NotRegularError", "NotServedError", "TooLateError", "UnservedError", "WireError"),
     # Callers know these as Python's own errors: a malformed argument, and a failed assertion.
     *("InvariantError", "MissingValueError"),
 }

@@ -80,6 +80,9 @@ class Cluster:
             is_leader=False,
             is_stopping=False,
             leader_address="leader",
+            leader_id="leader",
+            term=1,
+            group=SimpleNamespace(round_trips_s={}),
             run_until_stopped=lambda work: work.close(),
         )
         self._failures = iter(failures)
