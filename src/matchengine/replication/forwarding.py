@@ -82,7 +82,6 @@ class Forwarder:
         self._commands = commands
         #: By the owner of the request ids; None for commands without one.
         self._queues = WeakValueDictionary[str | None, _Queue]()
-        self._window = CommandWindow(lambda: node.group.round_trips_s.get(node.leader_id, 0.0))
 
     @cached_property
     def _channels(self) -> Channels:
@@ -123,8 +122,16 @@ class Forwarder:
         return answer
 
     def _new_batcher(self) -> Batcher[SessionlessCall[pb.ForwardRequest]]:
-        send = partial(execute_batch, call_leader=self._forward)
-        return Batcher(send, max_room=BATCH_ROOM, window=self._window, route=lambda: self._node.term)
+        node = self._node
+        window = CommandWindow(lambda: node.group.round_trips_s.get(node.leader_id, 0.0))
+
+        async def forward(make_request: Callable[[], pb.ForwardRequest]) -> pb.ExecuteResponse:
+            response = await self._forward(make_request)
+            window.learn(response)
+            return response
+
+        send = partial(execute_batch, call_leader=forward)
+        return Batcher(send, max_room=BATCH_ROOM, window=window, route=lambda: node.term)
 
     async def _attempt(
         self, request: pb.ExecuteRequest, queue: _Queue, call: SessionlessCall[pb.ForwardRequest]
@@ -176,7 +183,6 @@ class Forwarder:
             if error.code() is grpc.StatusCode.UNIMPLEMENTED:
                 raise NotLeaderError(why=f"the leader at {leader} is too old to take forwarded commands") from error
             raise error_of(error) from error
-        self._window.learn(response)
         return response
 
     async def _while_following(self, leader: str, work: Coroutine[Any, Any, T], lost: MatchEngineError) -> T:

@@ -103,12 +103,10 @@ async def test_the_calls_in_flight_cross_a_slow_link_within_the_default_timeout(
 async def test_a_follower_forwards_no_more_commands_than_the_window_of_an_older_leader(monkeypatch):
     sizes = []
 
-    async def forward(forwarder, make_request):
+    async def forward(_self, make_request):
         sizes.append(1 + len(make_request().further))
         await asyncio.sleep(0)
-        response = pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], window=100)
-        forwarder._window.learn(response)
-        return response
+        return pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], window=100)
 
     forwarder = forwarder_of(monkeypatch, forward)
     await asyncio.gather(*(forwarder.execute(pb.ExecuteRequest()) for _ in range(300)))

@@ -12,10 +12,11 @@ from matchengine import Client, ExchangeClient
 from matchengine.errors import NotSentError, StoppedError, UnknownOutcomeError
 from matchengine.replication.client.batching import MAX_WAIT_S, Batcher, Call
 from matchengine.replication.client.commands.session import TIMEOUT_S, SessionState
+from matchengine.replication.client.commands.sessionless import SessionlessCall
 from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow, room_for
 from matchengine.replication.host.link_probes import LinkProbes
 from matchengine.replication.sessions import SESSION_OK
-from matchengine.replication.sessions.costs import BACKLOG_S
+from matchengine.replication.sessions.costs import BACKLOG_S, MIN_WINDOW
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.venue.client.callers import MAX_BATCHED
@@ -105,6 +106,18 @@ async def test_a_burst_queues_no_more_at_a_distant_node_than_at_a_near_one(commi
     calls = [begin(batcher) for _ in range(3000)]
     assert await outcomes_of(calls, MAX_WAIT_S) == {"answered": 3000}
     assert node.longest_backlog_s < 1.1 * BACKLOG_S
+
+
+async def test_cheap_commands_of_the_session_do_not_open_the_window_for_commands_with_ids():
+    node = Node(0.00001)
+    batcher = node.batcher()
+    await outcomes_of([begin(batcher)])
+    calls = [SessionlessCall(pb.ExecuteRequest(request_id="a"), TIMEOUT_S) for _ in range(500)]
+    for call in calls:
+        batcher.add(call)
+    await node.loop.passes(0)
+    assert sum(call.is_sent for call in calls) == MIN_WINDOW
+    assert await outcomes_of(calls) == {"answered": 500}
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,8 @@ class Window:
     #: The most room in flight, in full batches.  It does not apply while fewer than ``min_calls`` are in flight.
     max_full_batches: float = FULL_BATCHES
     min_calls = 0
+    #: No node holds unary calls back, as it does a stream.  So they have a limit that only their own costs can raise.
+    max_unary_calls: float = inf
     #: The node's time for one call.
     call_s = 0.0
 
@@ -230,6 +232,7 @@ class Batcher(Generic[C]):
         needed_s = self._pace.needed_s(timeout_s)
         max_room = min(self._max_room, self._pace.max_load(timeout_s))
         max_bytes = MAX_UNARY_BYTES - self._unary_bytes_in_flight
+        min_bytes = int(MAX_UNARY_BYTES / self._window.max_unary_calls)
         max_calls = self._window.backlog_calls
         calls: list[C] = []
         room = 0
@@ -237,7 +240,8 @@ class Batcher(Generic[C]):
         while waiting and len(calls) < max_calls:
             call = waiting[0]
             is_full = calls and room + call.room > max_room
-            is_link_full = call.unary_bytes and unary_bytes + call.unary_bytes > max_bytes
+            call_bytes = call.unary_bytes and max(call.unary_bytes, min_bytes)
+            is_link_full = call_bytes and unary_bytes + call_bytes > max_bytes
             if is_full or (is_link_full and (calls or self._unary_bytes_in_flight)):
                 break
             waiting.popleft()
@@ -247,7 +251,7 @@ class Batcher(Generic[C]):
             if not call.future.done():
                 calls.append(call)
                 room += call.room
-                unary_bytes += call.unary_bytes
+                unary_bytes += call_bytes
         return _Batch(calls, min(room, self._max_room), unary_bytes)
 
     def _begin_batch(self, batch: _Batch[C], now_s: float) -> None:

@@ -33,6 +33,7 @@ class CommandWindow(Window):
     def __init__(self, link_s: Callable[[], float]) -> None:
         self._link_s = link_s
         self._resize(UNKNOWN_COST_S, 0.0)
+        self.max_unary_calls = self.max_calls
 
     def learn(self, response: pb.ApplyResponse | pb.ExecuteResponse) -> None:
         """Adapt the window to a response of the leader."""
@@ -40,6 +41,8 @@ class CommandWindow(Window):
         if not execute_s and response.window:  # a leader of 0.10.0
             execute_s = BACKLOG_S / response.window
         self._resize(execute_s, response.commit_s + self._link_s())
+        if isinstance(response, pb.ExecuteResponse):
+            self.max_unary_calls = self.max_calls
 
     def _resize(self, execute_s: float, round_trip_s: float) -> None:
         self.call_s = execute_s
