@@ -348,10 +348,11 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     # --- standing --------------------------------------------------------------------------
 
     async def snapshot(self) -> Index:
-        """Take a snapshot and return its index.
+        """Take a snapshot, and return its index when it is written.
 
-        Raises NothingNewError if nothing was applied since the last one, and UnstorableStateError, which names the
-        field, if no snapshot can hold the state.  The node continues in both cases.
+        If a snapshot of the current state is already under way, the call waits for that snapshot and shares its result.
+        Raises NothingNewError if nothing was applied since the last written one, and UnstorableStateError, which names
+        the field, if no snapshot can hold the state.  The node continues in both cases.
         """
         return await self._raft.snapshot()
 

@@ -220,7 +220,7 @@ class LocalReplica(Protocol):
     def snapshot(self, done: Done) -> None:
         """Take a snapshot; done with its index when it is durable.
 
-        NothingNewError if there are no new entries, and UnstorableStateError if no snapshot can hold the state.
+        NothingNewError if a durable snapshot covers all entries, and UnstorableStateError if none can hold the state.
         """
         ...
 

@@ -138,6 +138,8 @@ class Applier:
         self._is_warm = False
         self._capturing = False
         self._persisting = False
+        #: Whether the last captured state is in no durable snapshot, because its snapshot is under way or has failed.
+        self._is_capture_unwritten = False
         #: Why the last attempt found the state unstorable; empty once a snapshot was taken or restored.
         self.snapshot_fault = ""
         self._stopped = False
@@ -389,23 +391,30 @@ class Applier:
 
     # --- taking a snapshot -----------------------------------------------------------------
 
-    @property
-    def has_new_entries(self) -> bool:
-        """Whether anything was applied since the last snapshot."""
-        # An attempt that found the state unstorable has reset the counter, although no snapshot covers those entries.
-        return self._entries_since_snapshot > 0 or bool(self.snapshot_fault)
-
     def take_snapshot(self, done: Done) -> None:
-        """Take a snapshot as soon as possible; ``done`` gets its index, or NothingNewError if nothing is new.
+        """Take a snapshot as soon as possible; ``done`` gets its index once it is durable, or NothingNewError.
 
         Without ``on_due``, a request during a restore is answered with the restored snapshot's index.
         """
         if self.restoring:
             self._asked.append(done)
-        elif not self.has_new_entries:
-            done(Failure(NothingNewError()))
-        else:
+        elif not self.reuse_snapshot(done):
             self.capture(done)
+
+    def reuse_snapshot(self, done: Done) -> bool:
+        """Answer with a snapshot that covers all applied entries; returns False, and does not answer, if none does.
+
+        ``done`` gets NothingNewError if that snapshot is durable.  If it is under way, ``done`` gets its outcome.
+        """
+        if self._entries_since_snapshot:
+            return False
+        if not self._is_capture_unwritten:
+            done(Failure(NothingNewError()))
+            return True
+        if self._persisting and not self._stopped:
+            self._served.append(done)
+            return True
+        return False
 
     def capture(self, done: Done) -> None:
         """Take a snapshot as soon as possible, even if nothing was applied since the last one."""
@@ -453,6 +462,7 @@ class Applier:
         self._is_warm = False
         meta = SnapshotMeta(self.applied, self._applied_term, self._configuration, self._configuration_index)
         self._capturing = self._persisting = True
+        self._is_capture_unwritten = True
         self._start_counting()
         self._head_start = 0.0
         self._served, self._asked = self._asked, []
@@ -479,6 +489,7 @@ class Applier:
     def _end_snapshot(self, written: SnapshotMeta | Failure) -> None:
         self._persisting = False
         if not isinstance(written, Failure):
+            self._is_capture_unwritten = False
             self._due_bytes = self._policy.bytes_after(written.size)
             self._note_fault("")
             self._on_snapshot(written)
@@ -535,6 +546,7 @@ class Applier:
 
     def _stand_at(self, meta: SnapshotMeta) -> None:
         self.restoring = False
+        self._is_capture_unwritten = False
         self.applied = meta.index
         self._applied_term = meta.term
         self._terms.note(Position(meta.term, meta.index))

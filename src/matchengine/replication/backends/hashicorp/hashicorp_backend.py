@@ -22,7 +22,6 @@ from matchengine.errors import (
     BusyError,
     EngineError,
     MatchEngineError,
-    NothingNewError,
     RefusedError,
     StoppedError,
     StorageError,
@@ -617,9 +616,8 @@ class HashicorpBackend:
         self._ask(BridgeRequest(BridgeOperation.AWAIT), settled)
 
     def snapshot(self, done: Done) -> None:
-        """Take a snapshot now."""
-        if not self._applier.has_new_entries:
-            done(Failure(NothingNewError()))
+        """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
+        if self._applier.reuse_snapshot(done):
             return
 
         def ended(outcome: Outcome | Failure) -> None:
