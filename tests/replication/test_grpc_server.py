@@ -18,6 +18,8 @@ from tests.replication.auth.conftest import authority_module, certificates  # no
 from async_waiting import until
 from matchengine import Node, NodeConfig
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.admission import own_calls
+from matchengine.replication.admission.own_calls import OwnCalls
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.wire.example_pb2 import AddWordRequest, AddWordResponse
@@ -205,6 +207,63 @@ async def test_a_stop_waits_for_own_calls_and_not_for_built_in_streams(start, en
     may_return.set()
     assert await call == b"a"
     await asyncio.wait_for(stopping, TIMEOUT_S)
+
+
+async def test_a_call_that_arrives_during_the_stop_is_not_begun_and_ends_as_unavailable(start, engine, monkeypatch):
+    served = []
+    late = []
+    drain = OwnCalls.drain
+
+    async def noting(request, _context):
+        served.append(request)
+        return request
+
+    async def drain_with_a_late_call(calls, _period_s):
+        late.append(do(b"late"))
+        return await drain(calls, 0.3)
+
+    monkeypatch.setattr(OwnCalls, "drain", drain_with_a_late_call)
+    node, channel = await start(desk(noting), engine=engine)
+    do = channel.unary_unary("/Desk/Do")
+    await do(b"early")
+    await node.stop()
+    assert await late[0].code() is CODE.UNAVAILABLE
+    assert served == [b"early"]
+
+
+async def test_a_long_call_is_finished_while_a_held_one_is_refused(start, monkeypatch):
+    has_begun = asyncio.Event()
+    may_return = asyncio.Event()
+    late = asyncio.get_running_loop().create_future()
+    drain = OwnCalls.drain
+
+    async def slow(request, _context):
+        has_begun.set()
+        await may_return.wait()
+        return request
+
+    async def drain_with_a_late_call(calls, _period_s):
+        late.set_result(do(b"late"))
+        return await drain(calls, 0.2)
+
+    monkeypatch.setattr(OwnCalls, "drain", drain_with_a_late_call)
+    node, channel = await start(desk(slow), stop_grace_s=TIMEOUT_S)
+    do = channel.unary_unary("/Desk/Do")
+    long = do(b"long")
+    await has_begun.wait()
+    stopping = asyncio.create_task(node.stop())
+    assert await (await late).code() is CODE.UNAVAILABLE
+    may_return.set()
+    assert await long == b"long"
+    await stopping
+
+
+async def test_a_stop_does_not_wait_for_a_response_that_was_sent_long_ago(monkeypatch):
+    calls = OwnCalls()
+    with monkeypatch.context() as past:
+        past.setattr(own_calls, "time", SimpleNamespace(monotonic=lambda: -2 * TIMEOUT_S))
+        await calls.counted(echo)(b"", None)
+    assert await asyncio.wait_for(calls.drain(2 * TIMEOUT_S), TIMEOUT_S)
 
 
 @pytest.mark.nightly

@@ -245,6 +245,7 @@ class MachineStub(object):
     metadata "matchengine-leader" has the leader's address if it is known.
     UNKNOWN              leadership was lost during the call: retry with the same sequence.
     DEADLINE_EXCEEDED    outcome unknown: retry with the same sequence.
+    CANCELLED            from gRPC, while the node stops: retry with the same sequence.
     RESOURCE_EXHAUSTED   too many requests are waiting: nothing was executed, retry later. Without "matchengine-reason"
     it is from gRPC: the message is larger than 4 MiB, and a retry would fail as well.
     INVALID_ARGUMENT     the message names the field, the value and the rule; the sequence is still unused.
@@ -312,6 +313,7 @@ class MachineServicer(object):
     metadata "matchengine-leader" has the leader's address if it is known.
     UNKNOWN              leadership was lost during the call: retry with the same sequence.
     DEADLINE_EXCEEDED    outcome unknown: retry with the same sequence.
+    CANCELLED            from gRPC, while the node stops: retry with the same sequence.
     RESOURCE_EXHAUSTED   too many requests are waiting: nothing was executed, retry later. Without "matchengine-reason"
     it is from gRPC: the message is larger than 4 MiB, and a retry would fail as well.
     INVALID_ARGUMENT     the message names the field, the value and the rule; the sequence is still unused.
@@ -428,6 +430,7 @@ class Machine(object):
     metadata "matchengine-leader" has the leader's address if it is known.
     UNKNOWN              leadership was lost during the call: retry with the same sequence.
     DEADLINE_EXCEEDED    outcome unknown: retry with the same sequence.
+    CANCELLED            from gRPC, while the node stops: retry with the same sequence.
     RESOURCE_EXHAUSTED   too many requests are waiting: nothing was executed, retry later. Without "matchengine-reason"
     it is from gRPC: the message is larger than 4 MiB, and a retry would fail as well.
     INVALID_ARGUMENT     the message names the field, the value and the rule; the sequence is still unused.

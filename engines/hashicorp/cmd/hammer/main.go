@@ -39,6 +39,10 @@ const (
 // A frozen leader closes no connection and stays healthy, so only a ping finds it out.
 var pings = keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
 
+// temporary lists the statuses after which a call is repeated.  The hammer cancels no call that it waits for, so
+// Canceled comes from the server: gRPC gives it to calls that arrive while a node stops.
+var temporary = []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.ResourceExhausted}
+
 type hammer struct {
 	client  examplepb.ExampleClient
 	timeout time.Duration
@@ -179,8 +183,7 @@ func (h *hammer) untilDone(call func(context.Context) error) (int, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), h.attempt)
 		err := call(ctx)
 		cancel()
-		code := status.Code(err)
-		if err == nil || time.Now().After(deadline) || code != codes.Unavailable && code != codes.DeadlineExceeded {
+		if err == nil || time.Now().After(deadline) || !slices.Contains(temporary, status.Code(err)) {
 			return retries, err
 		}
 		time.Sleep(pause)

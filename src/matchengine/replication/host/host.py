@@ -38,8 +38,8 @@ from matchengine.util.shielding import shield_opening
 
 logger = logging.getLogger(__name__)
 
-#: How long the services keep responding after Raft has stopped.  If the server stopped at once, gRPC would fail new
-#: calls with CANCELLED, and clients do not try another node after that status.
+#: How long the services keep responding after Raft has stopped, so that nearby clients are redirected without delay.
+#: Distant clients do not depend on it: they repeat the calls that the server's stop ends.
 _FAREWELL_S: Final = 0.1
 #: The time for the last responses to be sent, once the program's own handlers have returned.
 _LAST_RESPONSES_S: Final = 0.5
@@ -250,11 +250,30 @@ class Host:
         self._stopped.set()
 
     async def _stop_server(self) -> None:
+        grace_s = await self._drain_own_calls()
+        if grace_s is None:
+            await self._server.stop(None)
+            return
         shortening = asyncio.create_task(self._shorten_grace())
         try:
-            await self._server.stop(self._config.stop_grace_s)
+            await self._server.stop(grace_s)
         finally:
             shortening.cancel()
+
+    async def _drain_own_calls(self) -> float | None:
+        """Return the grace period that is left for gRPC, or None if gRPC is to close the connections at once.
+
+        Only a closed connection spares the calls in transit the status CANCELLED; see :mod:`admission.own_calls`.
+        """
+        grace_s = self._config.stop_grace_s
+        if not self._own_calls.has_had_calls:
+            return grace_s
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(grace_s):
+                if not await self._own_calls.drain(_LAST_RESPONSES_S):
+                    # A long call needs its connection, and gRPC's graceful stop sends the other callers away meanwhile.
+                    return grace_s - _LAST_RESPONSES_S
+        return None
 
     async def _shorten_grace(self) -> None:
         """Shorten the grace period once the program's own calls have ended.
