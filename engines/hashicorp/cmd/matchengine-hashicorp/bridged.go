@@ -78,6 +78,8 @@ func runBridged(s settings, b *bridge) (err error) {
 // peerChecks are the options of a server that a request to Raft has to pass, in their order.
 func peerChecks(s settings, cluster *clusterIdentity, g *gate) []grpc.ServerOption {
 	return slices.Concat(
+		// This comes first, so that it times only the network, and not a wait in a later check.
+		[]grpc.ServerOption{limitReceivedSnapshots(peerTimeouts.chunk)},
 		refuseMalformed(),
 		[]grpc.ServerOption{refuseOwnCalls(s.raftID)},
 		// A founder that has lost its disk has a new identity, and must still hear of its old cluster.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	transport "github.com/Jille/raft-grpc-transport"
 	"github.com/hashicorp/go-hclog"
@@ -86,8 +87,7 @@ func openNode(s settings, machine raft.FSM, h host, kept *stores, dial ...grpc.D
 	if err != nil {
 		return nil, err
 	}
-	entries := newConnections(s, dial)
-	control := newConnections(s, dial)
+	entries, control := connectToPeers(s, dial)
 	guard := newInstallGuard(splitTransport{entries.calls(), control.calls()}, kept.logs)
 	r, err := raft.NewRaft(config, machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
@@ -108,9 +108,18 @@ type connections struct {
 	check   *peerCheck
 }
 
-func newConnections(s settings, dial []grpc.DialOption) connections {
+// connectToPeers returns the two halves of a splitTransport.
+func connectToPeers(s settings, dial []grpc.DialOption) (entries, control connections) {
+	// A candidate counts votes for up to two election timeouts.
+	controlTimeout := max(peerTimeouts.control, 2*s.electionTimeout)
+	entries = newConnections(s, dial, peerTimeouts.entries, peerTimeouts.restore)
+	control = newConnections(s, dial, controlTimeout, controlTimeout)
+	return entries, control
+}
+
+func newConnections(s settings, dial []grpc.DialOption, timeout, restore time.Duration) connections {
 	check := newPeerCheck()
-	options := slices.Concat(reconnecting(), check.dialOptions(), forBatches(), dial)
+	options := slices.Concat(reconnecting(), limitCalls(timeout, restore), check.dialOptions(), forBatches(), dial)
 	return connections{transport.New(raft.ServerAddress(s.address), append(options, sendKeepAlives())), check}
 }
 

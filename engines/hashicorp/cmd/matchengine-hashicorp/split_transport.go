@@ -38,6 +38,14 @@ func (t splitTransport) RequestVote(
 	return t.control.RequestVote(id, target, request, response)
 }
 
+// TimeoutNow implements raft.Transport.  The leader refuses writes until this call returns, so it needs the short timeout.
+// It overtakes no entry: Raft calls it when the peer has acknowledged them all.
+func (t splitTransport) TimeoutNow(
+	id raft.ServerID, target raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
+) error {
+	return t.control.TimeoutNow(id, target, request, response)
+}
+
 // Close implements raft.WithClose.
 func (t splitTransport) Close() error {
 	return errors.Join(t.control.Close(), t.peerTransport.Close())

@@ -23,7 +23,7 @@ const (
 type standbyConnections struct {
 	ownID raft.ServerID
 	peers raft.WithPreVote
-	// calling has the addresses with a call in flight.  A call has no deadline, because it may wait behind a snapshot.
+	// calling has the addresses with a call in flight.  A call may wait long behind a snapshot.
 	calling sync.Map
 }
 
