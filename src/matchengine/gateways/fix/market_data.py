@@ -377,17 +377,18 @@ class MarketData:
                 index, has_ended = status.index, send(status)
 
         async def catch_up() -> None:
-            status = await self._reader.instrument_status(symbol)
-            if catch_up in self._catch_ups:
-                take(status)
+            take(await self._reader.instrument_status(symbol))
 
-        with self._caught_up_by(catch_up):
-            async with aclosing(self._reader.follow_status(symbol)) as statuses:
-                async for status in statuses:
-                    take(status)
-                    if has_ended:
-                        return
-                    await self._until_read()
+        try:
+            with self._caught_up_by(catch_up):
+                async with aclosing(self._reader.follow_status(symbol)) as statuses:
+                    async for status in statuses:
+                        take(status)
+                        if has_ended:
+                            return
+                        await self._until_read()
+        finally:
+            has_ended = True  # a read that is still in flight must send nothing
 
 
 def _name_of(request: Message) -> _RequestName:

@@ -251,7 +251,7 @@ class OrderConnection:
     def lost(self) -> None:
         """Clean up after the transport has closed.  Orders that were proposed still take effect."""
         self.is_over = self._is_closing = True
-        self._reader = FrameReader(MAX_REQUEST_LENGTH)  # frees the buffer without waiting for the garbage collector
+        self._reader = FrameReader(MAX_REQUEST_LENGTH)  # frees the buffer while the client may still be connected
         self._unanswered.clear()
         self._release(self._unanswered_bytes)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
-from contextlib import aclosing, closing
+from contextlib import aclosing
 from itertools import accumulate
 from operator import attrgetter
 from typing import Any, TypeAlias
@@ -108,7 +108,7 @@ class FeedNodes:
             lag = Lag()
         subscription = Subscription(nodes, route, open_at, lag, follows_leader=leader is not no_leader)
         spreading = _Spreading(nodes, key)
-        with waiting(nodes.given, nodes.channels.cluster), closing(subscription):
+        with waiting(nodes.given, nodes.channels.cluster), subscription:
             while True:
                 response = await subscription.next_response()
                 address = subscription.address
@@ -265,23 +265,30 @@ class SharedReports:
         self._leader = leader
         self._followed: dict[int, _Followed] = {}
         self._last_number = 0
-        self._lag = Lag(self._position_of)
+        self._lag = Lag()
         #: What the node of the present stream has to be sent; None when that stream has ended.
         self._requests: asyncio.Queue[pb.ManyReportsRequest | None] = asyncio.Queue()
 
     async def run(self) -> None:
         """Receive reports until cancelled; raises the errors of :meth:`FeedNodes.stream`."""
         self._lag = Lag(self._position_of)
-        async with aclosing(self._nodes.stream(self._open, lambda: None, self._leader, lag=self._lag)) as responses:
-            async for response in responses:
-                for part in response.parts:
-                    if (followed := self._followed.get(part.number)) is not None:
-                        followed.take(part)
-                run, end = ReportRun(response.run), 0
-                for number, count in zip(response.numbers, response.counts, strict=True):
-                    end += count
-                    if (followed := self._followed.get(number)) is not None:
-                        followed.take_from(run, end - count, end)
+        stream = self._nodes.stream(self._open, lambda: None, self._leader, lag=self._lag)
+        try:
+            async with aclosing(stream) as responses:
+                async for response in responses:
+                    self._distribute(response)
+        finally:
+            self._lag = Lag()  # the other one refers to self, so only the collector would free the two
+
+    def _distribute(self, response: pb.ManyReportsResponse) -> None:
+        for part in response.parts:
+            if (followed := self._followed.get(part.number)) is not None:
+                followed.take(part)
+        run, end = ReportRun(response.run), 0
+        for number, count in zip(response.numbers, response.counts, strict=True):
+            end += count
+            if (followed := self._followed.get(number)) is not None:
+                followed.take_from(run, end - count, end)
 
     def _position_of(self, response: pb.ManyReportsResponse) -> float:
         """The position of the account that is furthest behind: a node keeps a backlog for each account."""

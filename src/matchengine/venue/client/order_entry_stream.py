@@ -15,6 +15,7 @@ from matchengine.replication.client.commands.session import ClientSession
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.ingress.order_frames import ReportsFrame
+from matchengine.util.work_in_flight import abandon
 from matchengine.v1.exchange_pb2 import SubmitResponse
 
 
@@ -55,7 +56,7 @@ class OrderEntryStream(asyncio.Protocol):
         self._session.conversing(on=False)
         self.is_over = True
         self._is_writable = False
-        self._connecting.cancel()
+        abandon(self._connecting)
         if self._transport is not None:
             self._transport.abort()
 
@@ -110,6 +111,7 @@ class OrderEntryStream(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         """The driver finds the next leader."""
         self.failed(CallFailure(f"the connection for order entry has ended: {error or 'closed by the node'}"))
+        del self._frames  # they refer to this stream, so only the collector would free the two
 
     def data_received(self, data: bytes) -> None:
         """The node has sent something."""

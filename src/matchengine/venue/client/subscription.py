@@ -73,6 +73,14 @@ class Subscription:
         #: For how long the cluster had been ahead of the last response when that arrived.
         self._behind_s = 0.0
 
+    def __enter__(self) -> None:
+        """Use the subscription until the end of the block, and never afterwards."""
+
+    def __exit__(self, *_error: object) -> None:
+        self.close()
+        # Both lead back here, the timeout through its task's error.  Only the collector would free such a cycle.
+        del self._node_loop, self._wait
+
     async def next_response(self) -> Any:
         """The next response of this node or another one; errors as :meth:`ReadsInTurn.ask`."""
         # Not before the late response is delivered, so that a caller who begins again makes progress.

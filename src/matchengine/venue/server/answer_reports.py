@@ -103,7 +103,9 @@ class AnswerReports:
         batches = await self._batches(self._journal)
         self._journal = None
         # The journal lacks the commands of the entry that were not executed, so it may be an earlier batch.
-        self._chunks = (chunk for batch in reversed(batches) if batch.index == self._index for chunk in batch.reports)
+        own = [batch for batch in reversed(batches) if batch.index == self._index]
+        # A generator that refers to self would form a cycle, which keeps the reports until the next full collection.
+        self._chunks = (chunk for batch in own for chunk in batch.reports)
 
     async def _batches(self, journal: Journal) -> Sequence[ExecutedBatch]:
         """Those from the beginning of the entry up to the place of this batch."""

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 import grpc
 
 from matchengine.errors import ForbiddenError
+from matchengine.util.work_in_flight import drop_frames
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports
 from matchengine.venue.server.packed_reports import set_packed
@@ -63,6 +64,9 @@ class ManyReportsStream:
         except BaseExceptionGroup as group:
             # The first error has ended the other tasks.
             raise group.exceptions[0] from None
+        except asyncio.CancelledError as error:
+            drop_frames(error)  # the task group's frame refers to this error again
+            raise
         finally:
             for number in list(self._accounts):
                 self._end(number)

@@ -172,6 +172,7 @@ class _Client(asyncio.Protocol):
     def connection_lost(self, _error: Exception | None) -> None:
         self.connection.lost()
         self._port.remove(self)
+        del self.connection, self._watchdog  # they refer to this client, so only the collector would free them
 
     # --- Link ------------------------------------------------------------------------------
 

@@ -141,7 +141,10 @@ class MarketStreams(WebConnection):
                         raise
                     wrong = wrong or error
         if wrong is not None:
-            raise wrong
+            try:
+                raise wrong
+            finally:
+                del wrong  # its traceback refers to this frame
 
     async def _subscribe(self, name: str) -> None:
         if name in self._subscriptions:

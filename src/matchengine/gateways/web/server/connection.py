@@ -126,6 +126,7 @@ class WebConnection(ABC):
                 await self._until_ended()
         finally:
             self.drop()
+            self._directions = []  # a cancelled task keeps its frames, which refer to this connection
             self.leave()
         return self._socket
 

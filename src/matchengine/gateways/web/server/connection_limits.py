@@ -211,6 +211,7 @@ class HttpConnection(asyncio.Protocol):
         self._connections.remove(self.client)
         self._inner.connection_lost(exc)
         self.on_lost()
+        self.on_lost = lambda: None  # the callback may refer to this connection
 
     def pause_writing(self) -> None:
         """See :class:`asyncio.Protocol`."""

@@ -64,12 +64,10 @@ class RequestConnection(WebConnection, Generic[P]):
         self._room = asyncio.Semaphore(_AT_ONCE)
         #: The requests that only read, and therefore end with the connection.
         self._reads = WeakSet[asyncio.Task[Any]]()
-        #: The methods that are about the connection itself.
-        self._own: dict[str, Callable[[Call], Awaitable[Any]]] = {
-            LOGON: self._log_on,
-            "session.status": self._status,
-            "session.logout": self._log_out,
-        }
+
+    def _own_methods(self) -> dict[str, Callable[[Call], Awaitable[Any]]]:
+        """The methods that are about the connection itself.  As an attribute, they would form a cycle with it."""
+        return {LOGON: self._log_on, "session.status": self._status, "session.logout": self._log_out}
 
     async def enter(self) -> None:
         """See :class:`WebConnection`."""
@@ -142,10 +140,10 @@ class RequestConnection(WebConnection, Generic[P]):
         return texts_of(values)
 
     async def _answer_own(self, method: str, call: Call) -> Any:
-        return await self._own[method](call)
+        return await self._own_methods()[method](call)
 
     def _require_method(self, method: str) -> None:
-        if method not in self._operations and method not in self._own:
+        if method not in self._operations and method not in self._own_methods():
             raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
 
     def _require_valid_session(self, method: str) -> None:

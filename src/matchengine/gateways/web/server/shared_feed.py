@@ -117,6 +117,7 @@ class SharedFeed(ABC):
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        self._tasks = []  # a cancelled task keeps its frames, which refer to this feed
 
     async def _keep_up(self, job: Callable[[], Awaitable[None]]) -> None:
         told: tuple[str, int] | None = None

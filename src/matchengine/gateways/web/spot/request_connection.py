@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
 from typing import Any, Final, NamedTuple
 
@@ -44,7 +44,9 @@ class SpotRequests(RequestConnection[Spot]):
         super().__init__(client, spot, tells_limits=tells_limits, rules=rules)
         self._numbers = count()
         self._subscriptions: dict[int, _Subscription] = {}
-        self._own |= {
+
+    def _own_methods(self) -> dict[str, Callable[[Call], Awaitable[Any]]]:
+        return super()._own_methods() | {
             "session.subscriptions": self._list,
             _SUBSCRIBE: self._subscribe,
             _SUBSCRIBE_SIGNED: self._subscribe,

@@ -234,23 +234,20 @@ class SessionDriver(Generic[C, T]):
 
     def _start_watchdog(self, attempt: int, timeout: ProgressTimeout) -> None:
         """Leave a silent node that owes answers: at once if it no longer leads, otherwise after more time."""
+        self._cluster.later(ATTEMPT_S, lambda: self._check_progress(attempt, timeout))
 
-        def check() -> None:
-            if self._attempt != attempt:
-                return
-            suspicion = timeout.check(self.commands.in_flight, self.commands.progress)
-            if suspicion is Suspicion.GONE or (
-                suspicion is Suspicion.SILENT and self.leader in self._search.not_leading
-            ):
-                self._search_again("")
-                return
-            if suspicion is Suspicion.NONE:
-                self._search.stop()
-            elif not self._search.is_on:
-                self._search.begin(self._found_meanwhile)
-            self._cluster.later(ATTEMPT_S, check)
-
-        self._cluster.later(ATTEMPT_S, check)
+    def _check_progress(self, attempt: int, timeout: ProgressTimeout) -> None:
+        if self._attempt != attempt:
+            return
+        suspicion = timeout.check(self.commands.in_flight, self.commands.progress)
+        if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self.leader in self._search.not_leading):
+            self._search_again("")
+            return
+        if suspicion is Suspicion.NONE:
+            self._search.stop()
+        elif not self._search.is_on:
+            self._search.begin(self._found_meanwhile)
+        self._start_watchdog(attempt, timeout)
 
     def _found_meanwhile(self, address: str) -> None:
         if address != self.leader:

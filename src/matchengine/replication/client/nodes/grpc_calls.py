@@ -74,6 +74,7 @@ class Calls:
 
         def strike() -> None:
             self._timers.discard(timer)
+            timer.cancel()  # the timer and this function refer to each other until then
             action()
 
         timer = asyncio.get_running_loop().call_later(delay_s, strike)
