@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from matchengine.cli.exits import complain
 from matchengine.cli.loop import run
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
 T = TypeVar("T")
 
@@ -19,7 +21,12 @@ def with_client(
 
     async def in_session() -> T:
         async with ExchangeClient(addresses, tls=tls, account=account, name=name) as client:
-            return await call(client)
+            with collect_fee_warnings() as found:
+                try:
+                    return await call(client)
+                finally:
+                    for text in found.values():
+                        complain(text)
 
     return run(in_session())
 

@@ -50,6 +50,7 @@ from matchengine.tools.chaos.grants import GrantChanges, is_refused
 from matchengine.tools.chaos.pace import pace
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
 #: The assets of all instruments that have some, with their decimals.
 BASE: Final = "COIN"
@@ -176,7 +177,9 @@ class ChaosMarket:
                     await client.set_assets(
                         symbol, BASE, QUOTE, fee_account=FEE_ACCOUNT, fee_mode=mode, max_fee=_TAKER_FEE
                     )
-                    await client.set_rules(symbol, positions=True, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
+                    # These fees are meant to need rounding, which the audit checks.
+                    with collect_fee_warnings():
+                        await client.set_rules(symbol, positions=True, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
                 self.listed.append(symbol)
         self.symbols = symbols
 

@@ -55,7 +55,7 @@ def exchange_node(
 async def found_in_the_past(
     founder: NodeConfig,
     flows: Iterable[InstrumentFlow],
-    declare: Callable[[], Awaitable[None]],
+    declare: Callable[[], Awaitable[object]],
     on_event: OnEvent,
     now_ns: Callable[[], int],
 ) -> None:

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
+from functools import cached_property
 from typing import Any, Final, Literal, Unpack, cast
 
 from google.protobuf.message_factory import GetMessageClass
@@ -28,7 +29,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import fundings
-from matchengine.venue.client.account_fees import fees_request
+from matchengine.venue.client.account_fees import FEE_NAMES, fees_request
 from matchengine.venue.client.arguments import (
     DecimalValue,
     FeeArguments,
@@ -39,6 +40,8 @@ from matchengine.venue.client.arguments import (
     whole_number,
     with_decimal_texts,
 )
+from matchengine.venue.client.fee_rounding import SIZE_RULES
+from matchengine.venue.client.fee_warnings import FeeWarnings
 from matchengine.venue.client.order_wire import Batch, MethodCall
 
 #: In one request.
@@ -54,6 +57,10 @@ _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVE
 
 class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
     """The base class of :class:`matchengine.ExchangeClient`, which adds orders."""
+
+    @cached_property
+    def _fee_warnings(self) -> FeeWarnings:
+        return FeeWarnings()
 
     # --- instruments -----------------------------------------------------------------------
 
@@ -93,9 +100,12 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Change the tick size, lot size or both of an instrument without open orders.
 
         The instrument gets a new number, and keeps its positions, limits and rules.  Returns the response, whose
-        ``reason`` is set if the exchange refused.
+        ``reason`` is set if the exchange refused.  Warns like :meth:`set_rules`.
         """
-        return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
+        response = await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
+        if not response.reason:
+            await self._fee_warnings.judge_market(self, symbol)
+        return response
 
     async def delist_instrument(self, symbol: str, *, cancel_orders: bool = False) -> pb.AddInstrumentResponse:
         """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused.
@@ -129,12 +139,17 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
         the instrument.  Raises RefusedError for an invalid value.
+
+        Fees are rounded up.  If that multiplies the fee of the smallest order, the rules are set all the same, and a
+        UserWarning names the remedies.
         """
         fields = with_decimal_texts(rules)
         if (rules.get("maker_fee") or 0) < 0:
             fields["maker_rebate"] = -fields.pop("maker_fee")
         request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
         await self._set("SetRules", request, f"rules of {symbol}")
+        if not rules.keys().isdisjoint((*FEE_NAMES, *SIZE_RULES)):
+            await self._fee_warnings.judge_market(self, symbol)
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set an account's limits in one instrument or in all.
@@ -182,10 +197,12 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Give an account its own fee rates in an instrument or contract, which also apply to its resting orders.
 
         0 is a rate, None returns to the instrument's rate, and a rate that you leave out stays as it is.
-        ``account_status`` shows the rates.  Safe to repeat; raises RefusedError for an invalid value.
+        ``account_status`` shows the rates.  Safe to repeat; raises RefusedError for an invalid value.  Warns like
+        :meth:`set_rules`.
         """
         request = fees_request(account, symbol, rates)
         await self._set("SetFees", request, f"fees of account {account}")
+        await self._fee_warnings.judge_own_rates(self, symbol, (request.maker_fee, request.taker_fee))
 
     async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
         """Grant a trader more accounts, given as (first, last) ranges; raises RefusedError for an invalid value."""
@@ -230,11 +247,12 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         Fees go to ``fee_account``.  ``fee_mode`` selects whether they are paid in the quote asset, at rates of up to
         ``max_fee`` millionths, or in the asset received.  Raises RefusedError for an invalid value, or if the
-        instrument has open orders.
+        instrument has open orders.  Warns like :meth:`set_rules`.
         """
         assets = _assets(base, quote, fee_account, fee_mode, max_fee)
         request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
         _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
+        await self._fee_warnings.judge_market(self, symbol)
 
     async def deposit(
         self,

@@ -31,6 +31,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
 from matchengine.venue.client.arguments import PhaseName, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.fee_warnings import collect_fee_warnings
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.client.new_listings import begin_listing
 from matchengine.venue.client.packed_pages import page_rows
@@ -263,8 +264,9 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
         if not is_listed and (reason := (await begin_listing(client, symbol, tick, lot, wanted)).reason):
             raise RefusedError(f"{reason}: {explain_listing(symbol, reason) or 'the exchange has refused it'}")
         try:
-            await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
-            await client.set_assets(symbol, **wanted)
+            with collect_fee_warnings() as warnings:
+                await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
+                await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
                 await client.set_rules(
@@ -274,7 +276,7 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
                 await client.delist_instrument(symbol)  # it would trade without funds
             raise
     await desk.market_data.symbols()  # so that the next request finds it
-    return {"text": text}
+    return {"text": ". ".join([text, *warnings.values()])}
 
 
 async def set_phase(desk: Desk, call: Call) -> dict[str, str]:
