@@ -142,6 +142,7 @@ MOVED: Final = {
     "matchengine.replication.contracts.snapshots": "matchengine.replication.machines.snapshots",
     "matchengine.replication.contracts.timers": "matchengine.replication.machines.timers",
     "matchengine.replication.contracts.whole_numbers": "matchengine.replication.machines.whole_numbers",
+    "matchengine.replication.transport.nearness": "matchengine.replication.raft.nearness",
     "matchengine.runtime": "matchengine.replication.host",
     "matchengine.runtime.accepted_connections": "matchengine.replication.admission.sockets",
     "matchengine.runtime.config": "matchengine.replication.config",

@@ -335,7 +335,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         return await self._raft.change_membership(ChangeMembership(kind, server_id, address))
 
     async def transfer_leadership(self, target: str | None = None) -> None:
-        """Transfer leadership to the voter ``target``, or by default to the most up-to-date voter."""
+        """Transfer leadership to the voter ``target``, or by default to the nearest voter that is up to date."""
         await self._raft.transfer_leadership(target)
 
     async def upgrade(self, levels: Levels | None = None, *, dry_run: bool = False) -> Upgrade:

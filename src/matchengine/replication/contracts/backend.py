@@ -184,7 +184,7 @@ class LocalReplica(Protocol):
         ...
 
     def transfer_leadership(self, target: ServerId | None, done: Done) -> None:
-        """Hand leadership to a voter (None: the most up-to-date one); done when this server is no longer the leader."""
+        """Hand leadership to a voter (None: the backend chooses); done when this server is no longer the leader."""
         ...
 
     # --- reads -----------------------------------------------------------------------------

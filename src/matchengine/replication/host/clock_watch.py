@@ -20,6 +20,7 @@ import grpc
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError
 from matchengine.replication.contracts.backend import Done, Failure
 from matchengine.replication.host.peer_calls import LocalMember, is_from
+from matchengine.replication.host.successors import find_successor
 from matchengine.replication.raft.types import Server, ServerId
 from matchengine.replication.replica.clock_comparison import (
     ClockReading,
@@ -130,10 +131,18 @@ class ClockWatch:
                 await asyncio.sleep(_RETRY_S)
 
     async def _give_way(self) -> None:
-        for voter in self._comparison.right_voters if self._comparison else ():
-            if self._node.is_leader and not self.stamp_ns():
-                with contextlib.suppress(MatchEngineError):  # try the next voter, or retry in the next round
+        untried = list(self._comparison.right_voters if self._comparison else ())
+        while untried and self._must_give_way:
+            voter = untried[0]  # any voter with a right clock is better than this leader
+            with contextlib.suppress(MatchEngineError):  # try the next voter, or retry in the next round
+                voter = await find_successor(self._node, untried) or voter
+                if self._must_give_way:
                     await self._node.transfer_leadership(voter)
+            untried.remove(voter)
+
+    @property
+    def _must_give_way(self) -> bool:
+        return self._node.is_leader and not self.stamp_ns()
 
     # --- comparing -------------------------------------------------------------------------
 

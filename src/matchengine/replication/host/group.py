@@ -7,6 +7,7 @@ calls, so commands that are waiting for a group commit are sent before any other
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Mapping
@@ -42,6 +43,7 @@ from matchengine.replication.host.recalling import Recalling
 from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.host.snapshot_pause import expected_pause_s
 from matchengine.replication.host.snapshot_turns import SnapshotTurns
+from matchengine.replication.host.successors import find_successor
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -307,7 +309,18 @@ class Group:
         return index
 
     async def transfer_leadership(self, target: str | None = None) -> None:
-        """Transfer leadership to ``target``, or by default to the most up-to-date voter."""
+        """Transfer leadership to ``target``, or by default to the nearest voter that is up to date."""
+        if target is None and self.is_leader:
+            untried = set((await self.status()).configuration.voters()) - {self.config.id}
+            while len(untried) > 1 and (successor := await find_successor(self, untried)):
+                untried.remove(successor)
+                with contextlib.suppress(RefusedError):  # try the next voter
+                    return await self._transfer_to(successor)
+            # If several voters are left, none has said that it can lead.  They may be too old to be asked.
+            target = untried.pop() if len(untried) == 1 else None
+        return await self._transfer_to(target)
+
+    async def _transfer_to(self, target: ServerId | None) -> None:
         self._send_waiting()
         await self._index(lambda done: self.backend.replica.transfer_leadership(target, done))
 

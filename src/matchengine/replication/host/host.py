@@ -26,6 +26,7 @@ from matchengine.replication.host.group import Group
 from matchengine.replication.host.progress_watch import ProgressWatch
 from matchengine.replication.host.result_warnings import warn_of_results
 from matchengine.replication.host.state_trial import state_trial_of
+from matchengine.replication.host.successors import catch_up_timeout_s
 from matchengine.replication.raft.types import Configuration, Index
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
@@ -232,7 +233,7 @@ class Host:
     async def _close(self, linger_s: float | None) -> None:
         if self.group.is_leader and self._failure is None:
             with contextlib.suppress(MatchEngineError, TimeoutError):
-                timeout_s = 2 * self._config.timing.election_timeout_ms / 1000
+                timeout_s = 3 * catch_up_timeout_s(self.group)  # to find a successor, and for two attempts
                 await asyncio.wait_for(self.group.transfer_leadership(), timeout_s)
         self._cancel_tasks()
         self.group.leave()

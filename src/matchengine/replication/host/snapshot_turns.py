@@ -15,20 +15,21 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final, Protocol, TypeAlias
 
 from matchengine.errors import MatchEngineError, NothingNewError, StoppedError, UnstorableStateError
 from matchengine.replication.host.peer_calls import LocalMember
-from matchengine.replication.raft.types import Index, Server, ServerId
+from matchengine.replication.host.successors import catch_up_timeout_s
+from matchengine.replication.raft.nearness import Contender, choose_successor
+from matchengine.replication.raft.types import Index, Server
 from matchengine.replication.replica.snapshot_policy import (
     DEFAULT_POLICY,
     LONG_PAUSE_S,
     SnapshotPolicy,
     stretched_policy,
 )
-from matchengine.replication.transport.nearness import is_near
 from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, SnapshotTurnResponse
 
 logger = logging.getLogger(__name__)
@@ -44,8 +45,6 @@ _MIN_STEP_S: Final = 5.0
 _STEPS_PER_TURN: Final = 6
 #: A former leader stays responsive for this time, so that it can redirect its clients.
 _REDIRECT_S: Final = 0.5
-#: A follower's read takes a round trip to the leader, one from there to a majority, and up to two for the entries.
-_ROUND_TRIPS_PER_READ: Final = 4
 #: Enough for two attempts to hand over, each with a new connection, a read of the successor, and an election.
 _ROUND_TRIPS_PER_STEP: Final = 24
 
@@ -208,23 +207,22 @@ class SnapshotTurns:
             ready = {server.id: each.snapshot_index for server, each in responses.items() if each.can_lead}
             # Leadership would stay at a distant site once it moved there, so a nearby voter gets time to catch up.
             is_patient = loop.time() < patience_ends_s
-            considered = [server.id for server in responses] if is_patient else list(ready)
-            candidates = [voter for voter in self._nearest(considered) if voter in ready]
-            if candidates:
-                # The voter with the newest snapshot can lead longest before it needs a turn itself.
-                successor = max(candidates, key=ready.__getitem__)
+            contenders = [
+                Contender(
+                    server.id,
+                    is_up_to_date=server.id in ready or is_patient,
+                    round_trip_s=node.round_trips_s.get(server.id, math.inf),
+                    # The voter with the newest snapshot can lead longest before it needs a turn itself.
+                    merit=ready.get(server.id, -1),
+                )
+                for server in responses
+            ]
+            if (successor := choose_successor(contenders)) in ready:
                 fields = {"node": node.config.id, "successor": successor}
                 logger.info("node %(node)s hands over to %(successor)s before a long snapshot", fields)
                 with suppress(MatchEngineError):  # tried again while this node leads
                     await node.transfer_leadership(successor)
             await asyncio.sleep(_REDIRECT_S)
-
-    def _nearest(self, voters: Collection[ServerId]) -> list[ServerId]:
-        """The ``voters`` that are about as near as the nearest one.  An unknown round trip counts as infinite."""
-        known = self._node.round_trips_s
-        round_trips_s = {voter: known.get(voter, math.inf) for voter in voters}
-        shortest_s = min(round_trips_s.values(), default=math.inf)
-        return [voter for voter in voters if is_near(round_trips_s[voter], shortest_s)]
 
     async def _snapshot(self) -> None:
         try:
@@ -240,10 +238,8 @@ class SnapshotTurns:
 
     async def _is_caught_up(self) -> bool:
         """Whether this node can apply all committed entries within an election timeout, plus network round trips."""
-        election_s = self._node.config.timing.election_timeout_ms / 1000
-        travel_s = _ROUND_TRIPS_PER_READ * self._longest_round_trip_s
         try:
-            async with asyncio.timeout(election_s + travel_s):
+            async with asyncio.timeout(catch_up_timeout_s(self._node)):
                 await self._node.read_index()
         except (TimeoutError, MatchEngineError):
             return False

@@ -66,7 +66,9 @@ class Leadership:
         self.reads = ReadRounds()
         self.transfer: Transfer | None = None
         self.waiting_changes: deque[tuple[int, ChangeMembership]] = deque()
-        #: The tick by which a removed or demoted leader must step down; None until that change is applied.
+        #: Why the leader gives way because of its own disk, or empty.
+        self._disk_fault = ""
+        #: The tick by which a leader that gives way must step down; None until it begins to wait for its successor.
         self._leave_by: int | None = None
         # Existing members need no grace period: the lease starts now, so they have a full lease in which to respond.
         self._update_peers(core.now)
@@ -106,7 +108,7 @@ class Leadership:
         if self.transfer is not None:
             self._core.outbox.refuse(key, RefusalReason.TRANSFER_IN_PROGRESS)
             return True
-        if self._is_leaving:
+        if self._is_leaving or self._disk_fault:
             self._core.outbox.refuse(key, RefusalReason.NOT_LEADER)
             return True
         return False
@@ -294,7 +296,7 @@ class Leadership:
         # A rejection counts too: it shows that the follower was in our term, which is all that a read needs.
         progress.acked_round = max(progress.acked_round, request.round)
         if request.is_heartbeat:
-            progress.round_trip = core.now - progress.heartbeats_sent_at.popleft()
+            progress.round_trips.append(core.now - progress.heartbeats_sent_at.popleft())
         else:
             progress.returned(request, core.now)
             self._update_match(progress, request, response)
@@ -416,14 +418,8 @@ class Leadership:
         """Step down if necessary, send the heartbeats that are due, and continue or abort a running transfer."""
         core = self._core
         self._note_late_voters()
-        # Heartbeats do not need the disk, so the followers would never notice that the leader's disk has stalled.
-        if core.write_hangs and self._others_could_go_on():
-            self._name_successor()
-            core.step_down("its own disk has not finished a write for an election timeout")
-            return
-        if self._disks.is_own_disk_slow and self._others_could_go_on():
-            self._name_successor()
-            core.step_down(f"its own disk took longer than an election for each of {SLOW_WRITES} writes")
+        self._disk_fault = self._disk_fault or self._find_disk_fault()
+        if self._disk_fault and self._give_way(self._disk_fault):
             return
         # Check quorum: clients must not wait on a partitioned leader that cannot commit (thesis section 6.2).
         if not self._hears_quorum():
@@ -441,6 +437,15 @@ class Leadership:
             else:
                 self._go_on_with_transfer()
         self._leave_if_done()
+
+    def _find_disk_fault(self) -> str:
+        """Why the leader should give way because of its own disk, or ``""``."""
+        # Heartbeats do not need the disk, so the followers would never notice that the leader's disk has stalled.
+        if self._core.write_hangs and self._others_could_go_on():
+            return "its own disk has not finished a write for an election timeout"
+        if self._disks.is_own_disk_slow and self._others_could_go_on():
+            return f"its own disk took longer than an election for each of {SLOW_WRITES} writes"
+        return ""
 
     def _note_late_voters(self) -> None:
         core = self._core
@@ -487,21 +492,30 @@ class Leadership:
         core, log = self._core, self._core.log
         if not self._is_leaving or log.applied < core.membership.committed_index:
             return
+        # Entries appended after the removal may still be in flight.  Once they are committed, some follower has the
+        # whole log and can take over at once.
+        if not self._may_linger() or log.applied == log.last_index:
+            self._give_way("it has no vote in the committed configuration")
+
+    def _may_linger(self) -> bool:
+        """Whether a leader that gives way may still wait.  Its clients wait too, so the first call sets a deadline."""
+        core = self._core
         if self._leave_by is None:
             self._leave_by = core.now + core.pace.election_timeout
-        # Entries appended after the removal may still be in flight.  Once they are committed, some follower has the
-        # whole log and can take over at once.  Clients are waiting meanwhile, hence the deadline.
-        if log.applied == log.last_index or core.now >= self._leave_by:
-            self._name_successor()
-            core.step_down("it has no vote in the committed configuration")
+        return core.now < self._leave_by
 
-    def _name_successor(self) -> None:
-        """Send TimeoutNow to the best follower, so that the cluster need not wait for an election timeout."""
-        successor = best_target(self._core, self.peers.values())
-        # A successor that lacks entries may lose the election.  The cluster then waits for a timeout, as it would
-        # anyway.
+    def _give_way(self, reason: str) -> bool:
+        """Send TimeoutNow to the successor and step down; returns False if the successor has to catch up first."""
+        core = self._core
+        successor = best_target(core, self.peers.values())
         if successor is not None:
-            self._core.outbox.send(successor.server, TimeoutNow())
+            # A voter with a longer log would refuse its vote, and the cluster would wait for an election timeout.
+            is_behind = any(voter.match > successor.match for voter in self._voters)
+            if is_behind and self._may_linger():
+                return False
+            core.outbox.send(successor.server, TimeoutNow())
+        core.step_down(reason)
+        return True
 
     # --- output ----------------------------------------------------------------------------
 

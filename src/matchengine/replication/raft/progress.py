@@ -23,10 +23,14 @@ from __future__ import annotations
 
 from collections import deque
 from enum import IntEnum
+from typing import Final
 
 from matchengine.replication.raft.match_search import MatchSearch
 from matchengine.replication.raft.messages import AppendEntries, InstallSnapshot
 from matchengine.replication.raft.types import Index, Server, Suffrage
+
+#: A follower's distance is the shortest of this many round trips, because a busy process answers some heartbeats late.
+_ROUND_TRIPS: Final = 16
 
 
 class Mode(IntEnum):
@@ -69,7 +73,7 @@ class Progress:
         "next",
         "outstanding",
         "retry_at",
-        "round_trip",
+        "round_trips",
         "search",
         "sent_commit",
         "server",
@@ -119,8 +123,8 @@ class Progress:
         #: When each heartbeat in flight was sent, and when the next one is due.
         self.heartbeats_sent_at: deque[int] = deque()
         self.heartbeat_at = now
-        #: How long the last answered heartbeat took.
-        self.round_trip = 0
+        #: How long the last answered heartbeats took.
+        self.round_trips: deque[int] = deque(maxlen=_ROUND_TRIPS)
         #: The number of backoffs since the last success; each doubles the wait before ``retry_at``, up to a limit.
         self.failures = 0
         self.retry_at = now
@@ -133,6 +137,11 @@ class Progress:
     def is_voter(self) -> bool:
         """Whether the follower votes and counts for commitment."""
         return self.server.suffrage is Suffrage.VOTER
+
+    @property
+    def round_trip(self) -> int:
+        """How long the last answered heartbeat took; 0 before the first."""
+        return self.round_trips[-1] if self.round_trips else 0
 
     @property
     def has_entries_in_flight(self) -> bool:

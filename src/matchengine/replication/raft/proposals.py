@@ -51,7 +51,7 @@ class ChangeMembership(msgspec.Struct, frozen=True, gc=False):
 
 
 class TransferLeadership(msgspec.Struct, frozen=True, gc=False):
-    """Hand leadership to ``target`` (None: the most up-to-date other voter, preferring those that respond)."""
+    """Hand leadership to ``target`` (None: the nearest other voter that is up to date)."""
 
     target: ServerId | None = None
 

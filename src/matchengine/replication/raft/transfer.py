@@ -5,11 +5,13 @@ The leader stops appending entries, replicates until the target has its whole lo
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.messages import TimeoutNow
-from matchengine.replication.raft.progress import Progress
+from matchengine.replication.raft.nearness import Contender, choose_successor
+from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.types import Index
 
 
@@ -46,7 +48,24 @@ class Transfer:
 
 
 def best_target(core: Core, peers: Iterable[Progress]) -> Progress | None:
-    """The voter with the highest match index, preferring responsive voters; None if there is no other voter."""
-    voters = [p for p in peers if p.is_voter]
-    # A server that has just died may be the furthest ahead.  Choosing it would cost a whole timeout.
-    return max(voters, key=lambda p: (core.now - p.last_contact <= core.pace.lease, p.match), default=None)
+    """The voter that :func:`choose_successor` takes from what replication shows; None if there is no other voter."""
+    voters = {progress.server.id: progress for progress in peers if progress.is_voter}
+    successor = choose_successor([_contender(core, progress) for progress in voters.values()])
+    return None if successor is None else voters[successor]
+
+
+def _contender(core: Core, progress: Progress) -> Contender:
+    config = core.config
+    is_heard = core.now - progress.last_contact <= core.pace.lease
+    is_replicating = progress.mode is Mode.REPLICATE and not progress.lost_call
+    is_prompt = progress.unanswered_for(core.now) < core.pace.election_timeout // 2 + progress.round_trip
+    # Under load, the voters overtake each other all the time.  One that lacks no more than fits into its in-flight
+    # window catches up in one round trip.
+    is_close = core.log.commit - progress.match <= config.max_inflight_requests * config.max_append_entries
+    return Contender(
+        progress.server.id,
+        is_up_to_date=is_heard and is_replicating and is_prompt and is_close,
+        round_trip_s=min(progress.round_trips, default=math.inf) * config.timing.tick_ms / 1000,
+        # A server that has just died may be the furthest ahead.  Choosing it would cost a whole timeout.
+        merit=progress.match if is_heard else -1,
+    )

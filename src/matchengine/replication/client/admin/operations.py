@@ -192,7 +192,7 @@ class Admin:
         return await self._await(stub, await stub.RemoveServer(pb.RemoveServerRequest(id=server_id), timeout=TIMEOUT_S))
 
     async def transfer_leadership(self, leader: str) -> None:
-        """Hand leadership to the most up-to-date voter."""
+        """Hand leadership to the nearest voter that is up to date."""
         stub = RaftAdminStub(self._channels.get(leader))
         await self._await(stub, await stub.LeadershipTransfer(pb.LeadershipTransferRequest(), timeout=TIMEOUT_S))
 

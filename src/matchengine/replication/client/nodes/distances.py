@@ -18,7 +18,7 @@ import grpc
 
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.nodes.batching_channel import stub_on
-from matchengine.replication.transport.nearness import is_near
+from matchengine.replication.raft.nearness import is_near
 from matchengine.util import real_time
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
