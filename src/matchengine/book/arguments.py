@@ -7,9 +7,10 @@ the same names as in ``ExchangeClient``.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
+from decimal import Decimal
 from enum import IntEnum
-from numbers import Integral
+from numbers import Integral, Rational, Real
 from typing import Any, Final, Literal, SupportsIndex, TypeAlias, TypedDict
 
 from matchengine.book.records import Order
@@ -31,8 +32,8 @@ class BookTerms(TypedDict, total=False):
 
     #: "gtc", "ioc", "fok", "day", "gtd", "at-the-opening" or "at-the-close", or a constant such as ``IOC``.
     time_in_force: SupportsIndex | TimeInForceWord | None
-    #: The time, on the book's clock, at which the order expires.
-    expire_time: SupportsIndex | datetime | None
+    #: The time at which the order expires, in any form that :meth:`OrderBook.advance_to` takes.
+    expire_time: SupportsIndex | float | datetime | timedelta | None
     #: Reject the order if it would trade at once, unless the rule ``reprice_post_only`` moves it.
     post_only: bool
     #: "allowed" (the default), "cancel-newest", "cancel-oldest", "cancel-both" or "decrement".
@@ -168,13 +169,22 @@ def parse_client_id(field: str, value: object) -> int:
     return number
 
 
-def parse_time(field: str, value: object) -> int:
-    """Validate a time.  An integer is returned as it is; an aware datetime becomes nanoseconds since the epoch."""
-    if isinstance(value, datetime):
-        from matchengine.venue.client.arguments import time_ns  # noqa: PLC0415 - it loads the protocol's messages
+def as_whole(field: str, value: Any) -> Any:
+    """Turn a whole float or Decimal into an int, and return any other value unchanged.
 
-        value = time_ns(field, value)
-    return parse_whole(field, value)
+    An integer column often arrives as floats, because one empty cell is enough to change its dtype.  A float so large
+    that it may have been rounded raises ValueError.
+    """
+    if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
+        return int(value)
+    is_float = isinstance(value, Real) and not isinstance(value, Rational)  # NumPy's floats count as Real too
+    if not is_float or not float(value).is_integer():
+        return value
+    whole = int(value)
+    neighbour = abs(whole) | 1  # of two neighbouring integers, a float that is too large lacks the odd one
+    if int(type(value)(neighbour)) != neighbour:
+        raise ValueError(f"{field}: {shown(value)} is a float that may have been rounded; give it as an integer")
+    return whole
 
 
 def check_keywords(given: Iterable[str], known: Mapping[str, object]) -> None:

@@ -5,16 +5,14 @@ argument of a single call.
 
 Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
 parser of a single argument, once per dictionary entry if the column is dictionary-encoded, so the accepted values and
-the errors are the same.  As exceptions, a column also accepts a whole float or Decimal for an integer, and a timedelta
-or a NumPy datetime for a time.  Columns of pandas, Polars and Arrow are recognized by their methods; none of these
-packages is imported.
+the errors are the same.  As an exception, a column also accepts a whole float or Decimal for an integer.  Columns of
+pandas, Polars and Arrow are recognized by their methods; none of these packages is imported.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from datetime import time, timedelta
 from decimal import Decimal
 from functools import partial
 from itertools import repeat
@@ -25,8 +23,9 @@ from typing import Any, Final, TypeAlias
 import numpy as np
 
 from matchengine.book import row_loops
-from matchengine.book.arguments import parse_choice, parse_client_id, parse_flag, parse_time, parse_whole
-from matchengine.book.scales import Scale, is_near, shown
+from matchengine.book.arguments import as_whole, parse_choice, parse_client_id, parse_flag, parse_whole
+from matchengine.book.scales import Scale, is_near
+from matchengine.book.times import parse_time
 from matchengine.exchange.types import MAX_INT64
 
 Array: TypeAlias = np.ndarray[Any, Any]
@@ -110,7 +109,7 @@ class Column:
                     numbers = np.where(cells == key, number, numbers)
             return numbers, numbers >= 0
 
-        return self._numbers(is_used, lambda field, cell: parse_choice(field, _whole(field, cell), choices), shortcut)
+        return self._numbers(is_used, lambda field, cell: parse_choice(field, as_whole(field, cell), choices), shortcut)
 
     def counts(self, scale: Scale, is_used: Array) -> Array:
         """Convert prices to ticks, or quantities to lots."""
@@ -136,17 +135,19 @@ class Column:
     def wholes(self, highest: int, is_used: Array) -> Array:
         """Convert the cells to integers from 0 to ``highest``, such as accounts or counts."""
         shortcut = partial(_plain_wholes, lowest=0, highest=highest)
-        return self._numbers(is_used, lambda field, cell: parse_whole(field, _whole(field, cell), 0, highest), shortcut)
+        return self._numbers(
+            is_used, lambda field, cell: parse_whole(field, as_whole(field, cell), 0, highest), shortcut
+        )
 
     def client_ids(self, is_used: Array) -> Array:
         """Convert client order ids, numbers or strings, to the engine's numbers."""
         shortcut = partial(_plain_wholes, lowest=1, highest=MAX_INT64)
-        return self._numbers(is_used, lambda field, cell: parse_client_id(field, _whole(field, cell)), shortcut)
+        return self._numbers(is_used, lambda field, cell: parse_client_id(field, as_whole(field, cell)), shortcut)
 
     def times(self, is_used: Array) -> Array:
-        """Convert times, in any form that :func:`parse_table_time` accepts, to integers."""
+        """Convert times, in any form that :func:`parse_time` accepts, to integers."""
         shortcut = partial(_plain_wholes, lowest=0, highest=MAX_INT64)
-        return self._numbers(is_used, parse_table_time, shortcut, kinds="iufmM").view(np.int64)
+        return self._numbers(is_used, parse_time, shortcut, kinds="iufmM").view(np.int64)
 
     def _numbers(self, is_used: Array, parse: _Parser, shortcut: _Shortcut, kinds: str = "iuf") -> Array:
         is_used = is_used & ~self.is_empty
@@ -187,26 +188,6 @@ def length_of(name: str, given: Any) -> int | None:
     if isinstance(given, Mapping | set | frozenset):
         raise TypeError(f"{name}: a {type(given).__name__} is not a column; give a list or an array")
     return None if is_one_value else len(given)
-
-
-def parse_table_time(field: str, value: Any) -> int:
-    """Like ``parse_time``, but also accepts a whole float or Decimal, a timedelta and a NumPy datetime.
-
-    A timedelta counts from time 0, and a NumPy datetime is taken as UTC.
-    """
-    if isinstance(value, str):
-        raise TypeError(f"{field}: {shown(value)} is a text; convert it to a datetime, a timedelta or a whole number")
-    if isinstance(value, time):
-        raise TypeError(f"{field}: {value} is a time of day; give a datetime, or a timedelta since the book's time 0")
-    if isinstance(value, timedelta):
-        # A pandas Timedelta also has nanoseconds, which the division drops.
-        value = value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0)
-    elif isinstance(value, np.datetime64 | np.timedelta64):
-        nanoseconds, is_plain = _plain_nanoseconds(np.asarray(value), 0)
-        if not is_plain:
-            raise ValueError(f"{field}: {value} is not from 0 to {MAX_INT64} nanoseconds")
-        value = int(nanoseconds)
-    return parse_time(field, _whole(field, value))
 
 
 def _plain_numbers(shortcut: _Shortcut, kinds: str, cells: Array) -> tuple[Array, Array]:
@@ -253,21 +234,6 @@ def _plain_nanoseconds(cells: Array, lowest: int) -> tuple[Array, Array]:
 
 def _highest_exact(dtype: Any) -> int:
     return int(2 ** (np.finfo(dtype).nmant + 1)) - 1
-
-
-def _whole(field: str, value: Any) -> Any:
-    """Turn a whole float or Decimal into an int, and return any other value unchanged.
-
-    An integer column often arrives as floats, because one empty cell is enough to change its dtype.  A float so large
-    that it may have been rounded raises ValueError.
-    """
-    if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
-        return int(value)
-    if not isinstance(value, float | np.floating) or not float(value).is_integer():
-        return value
-    if abs(int(value)) > _highest_exact(type(value)):
-        raise ValueError(f"{field}: {shown(value)} is a float that may have been rounded; give the column as integers")
-    return int(value)
 
 
 def _are_empty(values: Array) -> Array:

@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from matchengine.book import arguments
-from matchengine.book.arguments import BookRules, BookTerms, parse_choice, parse_flag, parse_time, parse_whole
+from matchengine.book.arguments import BookRules, BookTerms, parse_choice, parse_flag, parse_whole
 from matchengine.book.scales import Number, Scale, shared_scale, shown
+from matchengine.book.times import parse_time
 from matchengine.exchange.bounds import RULES
 from matchengine.exchange.codec import Attributes, CommandRecord, pack_batch, pack_setting
 from matchengine.exchange.layout import KIND_RULES

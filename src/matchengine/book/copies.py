@@ -1,4 +1,4 @@
-"""Deep-copies the attributes that users add to a book.
+"""Copies and pickles the attributes that users add to a book.
 
 ``copy.deepcopy`` fails on a lock or a file, and duplicates the object behind a callback.  This module copies what it
 can, and shares such values between the original and the copy.
@@ -6,6 +6,9 @@ can, and shares such values between the original and the copy.
 
 from __future__ import annotations
 
+import io
+import pickle
+import warnings
 from collections import deque
 from collections.abc import Sequence
 from copy import deepcopy
@@ -32,7 +35,7 @@ def copied(values: Sequence[Any], memo: dict[int, Any]) -> list[Any]:
             _copy_items(value, memo, owners, seen)
         except RecursionError:
             _share(value, memo)
-    return [_copied_or_shared(value, memo) for value in values]
+    return [copied_or_shared(value, memo) for value in values]
 
 
 def _must_be_shared(value: Any, owners: set[int]) -> bool:
@@ -61,10 +64,11 @@ def _copy_items(value: Any, memo: dict[int, Any], owners: set[int], seen: set[in
         _copy_items(item, memo, owners, seen)
     # Built-in containers are copied last: one may refer to an outer container whose items are not all in the memo yet.
     if type(value) not in (dict, *_COLLECTIONS):
-        _copied_or_shared(value, memo)
+        copied_or_shared(value, memo)
 
 
-def _copied_or_shared(value: Any, memo: dict[int, Any]) -> Any:
+def copied_or_shared(value: Any, memo: dict[int, Any]) -> Any:
+    """A deep copy of the value, or the value itself if it cannot be copied."""
     known = len(memo)
     try:
         return deepcopy(value, memo)
@@ -78,3 +82,24 @@ def _copied_or_shared(value: Any, memo: dict[int, Any]) -> Any:
 
 def _share(value: Any, memo: dict[int, Any]) -> None:
     memo[id(value)] = value
+
+
+def picklable(slots: dict[str, Any], book_type: type) -> dict[str, Any]:
+    """The slots without those that cannot be pickled, such as a lock, each of which gives a warning.
+
+    An error would stop programs that were written for releases whose pickles have no slots.
+    """
+
+    class Trial(pickle.Pickler):
+        def persistent_id(self, obj: Any) -> int | None:
+            return 0 if isinstance(obj, book_type) else None  # a slot may refer back to its book
+
+    kept = {}
+    for name, value in slots.items():
+        try:
+            Trial(io.BytesIO()).dump(value)
+        except Exception as error:  # noqa: BLE001 - each library refuses with an error of its own
+            warnings.warn(f"order book: the pickle lacks the slot {name}: {error}", stacklevel=3)
+        else:
+            kept[name] = value
+    return kept

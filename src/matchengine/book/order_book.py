@@ -14,7 +14,7 @@ from __future__ import annotations
 import copyreg
 from collections.abc import Callable, Collection
 from copy import deepcopy
-from datetime import datetime
+from datetime import datetime, timedelta
 from decimal import Decimal
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
@@ -22,12 +22,13 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIn
 from matchengine.book import arguments
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
 from matchengine.book.commands import INSTRUMENT
-from matchengine.book.copies import copied
+from matchengine.book.copies import copied, copied_or_shared, picklable
 from matchengine.book.plain_answers import NAMED_SIDES
 from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.records import Depth, Order, Replay, Report, Trade, Uncrossing, Value
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Number, parse_scale
+from matchengine.book.times import parse_time
 from matchengine.errors import NewerVersionError
 from matchengine.exchange import codec
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -241,13 +242,14 @@ class OrderBook(_Generic[Value]):
         with calls.lock:
             return calls.trades_in(calls.engine.execute(batch, calls.time))
 
-    def advance_to(self, time: SupportsIndex | datetime) -> tuple[Trade[Value], ...]:
+    def advance_to(self, time: SupportsIndex | float | datetime | timedelta) -> tuple[Trade[Value], ...]:
         """Advance the clock, process the events that are due, such as an auction's end, and return their trades.
 
-        The time is a whole number in any unit, or a datetime with a time zone, which becomes nanoseconds since the
-        epoch.  ``DAY`` orders and the daily phase schedule assume that the time is in nanoseconds since the epoch.
+        The time is a whole number in any unit.  A datetime with a time zone becomes nanoseconds since the epoch, and a
+        timedelta nanoseconds since time 0; NumPy's and pandas' times count likewise.  ``DAY`` orders and the daily
+        phase schedule assume that the time is in nanoseconds since the epoch.
         """
-        goal = arguments.parse_time("time", time)
+        goal = parse_time("time", time)
         calls = self.__calls
         with calls.lock:
             if goal < calls.time:
@@ -281,8 +283,7 @@ class OrderBook(_Generic[Value]):
         if it has a price or a peg, and otherwise a market order.  The other columns are the method's keywords, and an
         empty cell is an omitted keyword.  An order is found by its ``account`` and ``cl_ord_id``.  Cells that an action
         does not use are ignored.  However, a "replace" refuses the :class:`BookTerms` that it cannot change, such as a
-        ``peg``; of these, it ignores only ``time_in_force``.  The clock advances to each row's ``time``, which may also
-        be a timedelta since time 0.
+        ``peg``; of these, it ignores only ``time_in_force``.  The clock advances to each row's ``time``.
 
         With ``levels``, the result records that many price levels per side after each row.  With ``until``, only the
         rows up to and including that time are executed, and the clock advances to it.  An unknown column is skipped if
@@ -480,15 +481,13 @@ class OrderBook(_Generic[Value]):
         of another object or a bare ``object()``, or if it cannot be copied, like a file or a lock.
         """
         twin = type(self).__new__(type(self))
-        _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(self))
-        added_slots = {name: value for name, value in slots.items() if name not in vars(OrderBook)}
+        added_slots = _added_slots(self)
         has_own_state = _overrides(type(self), _STATE_METHODS)
         state = self.__getstate__() if has_own_state else vars(self)
         # Copy the attributes one by one first, so that an uncopyable attribute does not cause the others to be shared.
         attributes = [*vars(self).values(), *added_slots.values()]
         *_, state, added_slots = copied([*attributes, state, added_slots], {id(self): twin})
-        for name, value in added_slots.items():
-            object.__setattr__(twin, name, value)
+        _set_slots(twin, added_slots)
         if has_own_state:
             twin.__setstate__(state)
         else:
@@ -511,6 +510,7 @@ class OrderBook(_Generic[Value]):
         memo[id(self)] = twin = type(self).__new__(type(self))
         twin.__calls = self.__calls.copy()  # noqa: SLF001 - it is a book too
         vars(twin).update(deepcopy(vars(self), memo))
+        _set_slots(twin, {name: copied_or_shared(value, memo) for name, value in _added_slots(self).items()})
         return twin
 
     def __getstate__(self) -> dict[str, Any]:
@@ -526,7 +526,10 @@ class OrderBook(_Generic[Value]):
                 state |= {"format": _PICKLE_FORMAT, "floats": True}
             if calls.reporter:
                 state |= {"format": _PICKLE_FORMAT, "reporter": calls.reporter.state()}
-            return state
+        # A subclass with its own state methods takes care of its slots itself.
+        if not _overrides(type(self), _STATE_METHODS) and (slots := _added_slots(self)):
+            state["slots"] = picklable(slots, OrderBook)
+        return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         if state["format"] > _PICKLE_FORMAT:
@@ -539,6 +542,7 @@ class OrderBook(_Generic[Value]):
             calls.reporter.restore(state["reporter"])
         self.__calls = calls
         vars(self).update(state["attributes"])
+        _set_slots(self, state.get("slots", {}))
 
 
 def _compile_property(getter: Callable[[Any], Any]) -> None:
@@ -565,6 +569,17 @@ else:
 def _calls_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> PlainCalls[Any]:
     kind = KernelCalls if engine.is_on_kernel else PlainCalls
     return kind(engine, last_unnamed, floats=floats)
+
+
+def _added_slots(book: OrderBook[Any]) -> dict[str, Any]:
+    """The values in the slots that subclasses have added."""
+    _, slots = cast("tuple[object, dict[str, Any]]", object.__getstate__(book))
+    return {name: value for name, value in slots.items() if name not in vars(OrderBook)}
+
+
+def _set_slots(book: OrderBook[Any], slots: dict[str, Any]) -> None:
+    for name, value in slots.items():
+        object.__setattr__(book, name, value)
 
 
 def _overrides(kind: type, names: tuple[str, ...]) -> bool:

@@ -16,6 +16,7 @@ from matchengine.book.records import Replay
 from matchengine.book.reports import Reporter
 from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
+from matchengine.book.times import parse_time
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
 from matchengine.exchange.types import CommandType, ExecType, Reason, Side
 from matchengine.util.extras import needs_extra
@@ -23,7 +24,7 @@ from matchengine.util.extras import needs_extra
 with needs_extra("data"):
     import numpy as np
 
-    from matchengine.book.columns import Array, parse_table_time
+    from matchengine.book.columns import Array
     from matchengine.book.depth_arrays import empty_depth, parse_levels
     from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
     from matchengine.book.tables import Table, is_table
@@ -62,7 +63,7 @@ class Replayer:
         keywords = {name: column for name, column in keywords.items() if column is not None}
         rows = self._checked_rows(first, keywords, ignore, needs_times=until is not None)
         rest = None
-        stop_time = None if until is None else parse_table_time("until", until)
+        stop_time = None if until is None else parse_time("until", until)
         if stop_time is not None:
             if stop_time < self._engine.time:
                 raise ValueError(f"until: {stop_time} is before the book's time, {self._engine.time}")
