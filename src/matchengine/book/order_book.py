@@ -290,6 +290,10 @@ class OrderBook(_Generic[Value]):
         it is empty or listed in ``ignore``.  Any other unknown column is an error if it might change an order, and
         otherwise causes a warning, unless it is purely descriptive, like ``note``.  If any cell is malformed, no row is
         executed.
+
+        A table with the columns ``time``, ``message`` and ``unexplained``, in which only "ioc" orders trade, is a
+        recording of market data.  Its orders lose their recorded fills even if other orders get them, and a row that
+        finds its order taken is no rejection.
         """
         from matchengine.book import replays  # noqa: PLC0415 - NumPy is optional
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+from matchengine.book.commands import INSTRUMENT
 from matchengine.book.plain_answers import Decoder
 from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.plain_rows import RowRunner
@@ -18,7 +19,7 @@ from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
 from matchengine.book.times import parse_time
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
-from matchengine.exchange.types import CommandType, ExecType, Reason, Side
+from matchengine.exchange.types import CommandType, ExecType, Reason, Rule, Side
 from matchengine.util.extras import needs_extra
 
 with needs_extra("data"):
@@ -26,16 +27,13 @@ with needs_extra("data"):
 
     from matchengine.book.columns import Array
     from matchengine.book.depth_arrays import empty_depth, parse_levels
-    from matchengine.book.rows import Rows, parse_rows, record_type, steps_of
+    from matchengine.book.recordings import RecordingRunner, with_recorded_effects
+    from matchengine.book.rows import REPORT, Rows, parse_rows, steps_of
     from matchengine.book.tables import Table, is_table
 
-#: ``layout.REPORT`` as a NumPy dtype.  The ids are signed here, so client ids from FIRST_TEXT up read as negative.
-_REPORT: Final = record_type(
-    ("u1", "exec_type ord_status side reason"),
-    ("<u4", "command instrument account"),
-    ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
-)
 _REASON_NAMES: Final = {each.value: each.name for each in Reason}
+#: The columns by which the table of a recording of market data is known.
+_RECORDING_COLUMNS: Final = ("time", "message", "unexplained")
 #: A float represents every integer below this exactly.
 _MAX_EXACT_FLOAT: Final = 2**53
 #: How many rows are executed at a time.  Their commands fit into one batch, and their string ids into another.
@@ -78,6 +76,9 @@ class Replayer:
             depth = empty_depth((len(rows), width))
             writer = loops.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
         runner = loops.RowRunner(self._engine, self._named(rows.commands), rows.times, rows.attributes, writer)
+        # Pro-rata matching gives the fills to other orders on purpose.
+        if rows.effects is not None and not self._engine.rule(INSTRUMENT, Rule.PRO_RATA):
+            runner = RecordingRunner(self._engine, rows, runner, writer)
         outcomes = _Outcomes(rows, self._decoder)
         self._execute(runner, rows, outcomes)
         if stop_time is not None:
@@ -105,7 +106,9 @@ class Replayer:
             table = Table(first, keywords, ignore) if has_table else Table(None, {"side": first, **keywords}, ignore)
             if needs_times and "time" not in table:
                 raise ValueError("until: the table has no column time")
-            return parse_rows(table, self._prices, self._quantities, now)
+            rows = parse_rows(table, self._prices, self._quantities, now)
+            may_be_recording = len(rows) and rows.texts is None and all(map(table.__contains__, _RECORDING_COLUMNS))
+            return with_recorded_effects(rows, self._engine) if may_be_recording else rows
         if keywords:
             raise TypeError(f"{next(iter(keywords))}: the rest of a replay takes no columns; give them with the table")
         if first.steps != steps_of(self._prices, self._quantities):
@@ -173,18 +176,22 @@ class _Outcomes:
         self.rejections: dict[int, str] = {}
         self._fills = bytearray()
         self._decoder = decoder
+        self._is_recorded = rows.is_recorded
         #: The client id of each fill, if the table has string ids.
         self._texts: list[str] | None = None if rows.texts is None else []
 
     def add(self, packed: bytearray) -> None:
-        reports = np.frombuffer(packed, _REPORT)
+        reports = np.frombuffer(packed, REPORT)
         kinds = reports["exec_type"].copy()
         rows = reports["command"]
         accepted = np.flatnonzero(kinds == ExecType.NEW.value)
         self.order_ids[rows[accepted]] = reports["order_id"][accepted]
         rejected = np.flatnonzero((kinds == ExecType.REJECTED.value) | (kinds == ExecType.CANCEL_REJECTED.value))
         for row, reason in zip(rows[rejected].tolist(), reports["reason"][rejected].tolist(), strict=True):
-            self.rejections[row] = _REASON_NAMES[reason]
+            # The recording cannot know that one of the user's orders has taken the order which the row names.
+            is_taken = reason == Reason.UNKNOWN_ORDER and self._is_recorded is not None and self._is_recorded[row]
+            if not is_taken:
+                self.rejections[row] = _REASON_NAMES[reason]
         fills = reports.compress(kinds == ExecType.TRADE.value)
         self._fills += fills.view(np.uint8).data
         if self._texts is not None:
@@ -193,7 +200,7 @@ class _Outcomes:
             self._texts += [str(self._decoder.client_id(account, number) or "") for account, number in ids]
 
     def trades(self, times: Array, prices: Scale, quantities: Scale) -> dict[str, Array]:
-        fills = np.frombuffer(self._fills, _REPORT)
+        fills = np.frombuffer(self._fills, REPORT)
         takers = fills[0::2]
         makers = fills[1::2]
         rows = takers["command"].astype(np.int64)

@@ -35,6 +35,12 @@ _COMMAND: Final = record_type(
     ("<u8", "cl_ord_id orig_cl_ord_id"),
     ("<i8", "price quantity"),
 )
+#: ``layout.REPORT`` as a NumPy dtype.  The ids are signed here, so client ids from FIRST_TEXT up read as negative.
+REPORT: Final = record_type(
+    ("u1", "exec_type ord_status side reason"),
+    ("<u4", "command instrument account"),
+    ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
+)
 
 _LIMIT, _MARKET, _CANCEL, _REDUCE, _REPLACE, _NEW = range(6)
 _ACTIONS: Final = {
@@ -75,6 +81,10 @@ class Rows(msgspec.Struct, frozen=True, eq=False):
     texts: Any
     messages: Any
     unexplained: Any
+    #: These two are None unless the table is a recording of market data.  ``is_recorded`` marks the rows that a book
+    #: with only the recording accepts.  ``effects`` has a row's ``Execution`` or ``Move`` in that book, or None.
+    is_recorded: Any = None
+    effects: Any = None
 
     def part(self, start: int, end: int) -> Rows:
         """A view of the rows from ``start`` to ``end``; nothing is copied."""
