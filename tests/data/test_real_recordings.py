@@ -1,6 +1,8 @@
 """Recordings of other projects give their own trades and books, through ``order_flow`` and ``OrderBook.replay``."""
 
 import lzma
+from collections import Counter
+from csv import DictReader, DictWriter
 
 import numpy as np
 import pytest
@@ -99,6 +101,7 @@ def test_a_raw_day_gives_its_books_and_most_executions(shared_data):
 
 
 @pytest.mark.ci
+@pytest.mark.filterwarnings("error")
 def test_databentos_orders_give_its_books(shared_data):
     table = data.order_flow(shared_data / "databento" / "mbo.csv.xz")
     replay = OrderBook().replay(table, levels=10)
@@ -112,3 +115,61 @@ def test_databentos_orders_give_its_books(shared_data):
             found = np.where(rows[:, None] < 0, nothing, replay.depth[f"{side}_{ours}"][rows])
             np.testing.assert_array_equal(found, wanted)
     assert (len(replay.trades["row"]), replay.unexplained, replay.rejections) == (11, 0, {})
+
+
+def plain_quotes(rows):
+    """By ``sequence``, the price and size of the best bid and ask at the end of each event."""
+    orders = {}
+    levels = {"B": Counter(), "A": Counter()}
+    quotes = {}
+    for row in rows:
+        if row["action"] in "ACM":
+            side = levels[row["side"]]
+            old_price, old_size = orders.pop(row["order_id"], (0, 0))
+            side[old_price] -= old_size
+            if not side[old_price]:
+                del side[old_price]
+            size = old_size - int(row["size"]) if row["action"] == "C" else int(row["size"])
+            if size:
+                orders[row["order_id"]] = (float(row["price"]), size)
+                side[float(row["price"])] += size
+        if int(row["flags"]) & 128:
+            bid = max(levels["B"])
+            ask = min(levels["A"])
+            quotes[int(row["sequence"])] = [bid, levels["B"][bid], ask, levels["A"][ask]]
+    return quotes
+
+
+@pytest.mark.ci
+@pytest.mark.filterwarnings("error")
+def test_a_cme_day_gives_its_quotes_and_only_its_trades(shared_data, tmp_path):
+    with lzma.open(shared_data / "databento" / "cme_mbo.csv.xz", "rt") as file:
+        rows = [*DictReader(file)]
+    # The events of one packet share a number.  With a number for each, the replay shows the book after every event.
+    ended = 0
+    for row in rows:
+        row["sequence"] = int(row["sequence"]) + ended
+        ended += int(row["flags"]) >> 7
+    with (tmp_path / "mbo.csv").open("w", newline="") as file:
+        writer = DictWriter(file, rows[0])
+        writer.writeheader()
+        writer.writerows(rows)
+    table = data.order_flow(tmp_path / "mbo.csv")
+    opening = next(row["sequence"] for row in rows if row["action"] == "T")
+    wanted = {sequence: quote for sequence, quote in plain_quotes(rows).items() if sequence >= opening}
+    assert len(wanted) == 46_097
+
+    day = OrderBook(tick="0.25").replay(table, levels=1)
+    without_matching = OrderBook(tick="0.25", phase="pre-open").replay(table, levels=1)
+    for replay in (day, without_matching):
+        quotes = np.hstack([replay.depth[name] for name in ("bid_price", "bid_quantity", "ask_price", "ask_quantity")])
+        assert quotes[rows_after(table, [*wanted])].tolist() == [*wanted.values()]
+        assert not replay.rejections
+    assert day.depth_by_message()["time"].tolist().count(day.times[0]) == 1  # the snapshot
+
+    fills = Counter(
+        (int(row["order_id"]), float(row["price"]), int(row["size"])) for row in rows if row["action"] == "F"
+    )
+    trades = Counter(zip(day.trades["maker_cl_ord_id"] - 1, day.trades["price"], day.trades["quantity"], strict=True))
+    assert trades <= fills
+    assert (trades.total(), day.unexplained, fills.total()) == (5690, 674, 6371)

@@ -177,6 +177,7 @@ RULES = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:.*the recording is incomplete")
 @pytest.mark.parametrize("rule", RULES)
 def test_an_action_changes_the_book_as_it_does_databentos(read, rule):
     message, *wanted = RULES[rule]
@@ -246,17 +247,6 @@ def test_a_wrong_file_is_named_with_its_fault(read, text, complaint):
     with pytest.raises(ValueError, match=r"mbo\.csv: ") as caught:
         read(text)
     assert complaint in str(caught.value)
-
-
-def test_a_feed_that_crosses_keeps_its_books_in_the_pre_open(read):
-    crossing = ("A B 10.5 4 4", "F A 10.5 4 1, F B 10.5 4 4, M A 10.5 6 1, C B 10.5 4 4", "M A 11 6 1")
-    with pytest.warns(UserWarning, match='line 6: a bid reaches an ask.*phase="pre-open"'):
-        table = read(mbo(*BOOK, *crossing))
-    book = OrderBook(phase="pre-open")
-    replay = book.replay(table, levels=1)
-    assert (fills(replay), replay.rejections, replay.unexplained) == ([], {}, 2)
-    assert replay.depth_by_message()["bid_price"][2:, 0].tolist() == [10.25, 10.5, 10.25, 10.25]
-    assert asks(book) == [SECOND, (1, 11, 6)]
 
 
 # --- the table elsewhere ---------------------------------------------------------------------

@@ -13,14 +13,9 @@ FILES = {
     "AMZN_2012-06-21_34200000_57600000_orderbook_5.csv": "".join(
         f"9999999999,0,2230000,{size}\n" for size in (10, 15, 5, 0)
     ),
-    "mbo.csv": (
-        "ts_recv,ts_event,instrument_id,action,side,price,size,order_id,sequence\n"
-        "1,1,7,A,B,5000.25,1,1,1\n2,2,7,A,A,5000.00,1,2,2\n"
-    ),
 }
 
 
-@pytest.mark.filterwarnings("ignore:.*a bid reaches an ask")
 @pytest.mark.ci
 def test_the_guide_runs(tmp_path, monkeypatch, capsys):
     require_packages("pandas", "matplotlib")
@@ -35,5 +30,4 @@ def test_the_guide_runs(tmp_path, monkeypatch, capsys):
     assert len(names["frame"]) > 1000
     assert names["shares_ahead"] == 10
     assert names["my_fills"].quantity.tolist() == [5]
-    assert names["crossed"].depth["bid_price"][-1, 0] > names["crossed"].depth["ask_price"][-1, 0]
     assert (tmp_path / "prices.png").exists()

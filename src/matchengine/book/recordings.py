@@ -25,7 +25,17 @@ from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import MAX_COMMANDS, CommandRecord, Definition, pack_definition
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import OpenOrder
-from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, OrderFlag, OrdType, Side, TimeInForce
+from matchengine.exchange.types import (
+    MAX_INT64,
+    CommandType,
+    ExecType,
+    OrderFlag,
+    OrdType,
+    Phase,
+    Rule,
+    Side,
+    TimeInForce,
+)
 
 _IOC_LIMIT: Final = OrdType.LIMIT | TimeInForce.IOC << 4
 _MOVE_FLAGS: Final = int(OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE)
@@ -173,7 +183,10 @@ class RecordingRunner:
     def _execute(self, row: int, execution: Execution) -> bytearray:
         account, fills = execution
         before = {name: self._open_lots(account, name) for name in fills}
-        if all(before[name] >= lots for name, lots in fills.items()):
+        if self._engine.rule(INSTRUMENT, Rule.PHASE) == Phase.PRE_OPEN:
+            # This phase would reject the incoming order.  The reductions below still give the recorded book.
+            reports = self._send(row, b"")
+        elif all(before[name] >= lots for name, lots in fills.items()):
             reports = self._runner.run(row, row + 1)
         else:
             command = self._rows.commands[row]

@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 from matchengine.data.tables import DIGITS, column_table, decimals, joined
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
+from matchengine.readers.binary_formats import check_not_binary
 from matchengine.readers.files import read_recording
 from matchengine.readers.recordings.databento import is_databento, load_databento
 from matchengine.readers.recordings.flash import is_flash, load_flash
@@ -90,6 +91,7 @@ def _read(place: Path, ignore: Collection[str]) -> pa.Table:
     if ".csv" in place.suffixes:
         place.stat()  # callers expect FileNotFoundError for a missing table
     content = read_recording(place)
+    check_not_binary(place, content)
     if is_flash(content):
         flash = load_flash(place, content)
         return _table_of(flash.workload, Origins(flash.sequences, array("q", [0]) * len(flash.sequences)))

@@ -22,6 +22,7 @@ from typing import Any, Final, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.readers.binary_formats import check_not_binary
 from matchengine.readers.files import read_recording
 from matchengine.util.column_names import column_key, leave_out
 from matchengine.util.user_files import decode_text
@@ -56,6 +57,7 @@ class TableReader:
     ) -> None:
         self.path = path
         content = read_recording(path) if content is None else content
+        check_not_binary(path, content)
         try:
             self._utf8 = decode_text(content).replace("\ufeff", "").encode()
         except ValueError as error:

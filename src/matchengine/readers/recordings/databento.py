@@ -3,56 +3,31 @@
 Rules of this file:
 
 * Only the actions A (add), C (cancel), M (modify) and R (clear) change the book, as in Databento's own books.
-* A fill (F) announces that the order's next C or M, at the same ``ts_event``, is an execution.
-* If the recorded book crosses, a matching book would invent trades, and a book that does not match would reject the
-  incoming orders.  So no execution of such a recording becomes an incoming order.
+* A fill (F) announces that the order's next C or M, in the same event, is an execution.
+* The commands never cross the book, because a matching book would invent trades.  An order that would cross is held
+  back until the end of the first event after which it no longer does.  Its fills until then are not trades.
 """
 
 from __future__ import annotations
 
-import re
 import warnings
-from collections.abc import Collection, Sequence
-from datetime import UTC, datetime, timedelta
-from decimal import Decimal
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
 
-from matchengine.errors import InputError
-from matchengine.exchange.types import MAX_INT64, Side
-from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE, KnownSide, OrderEntry, Part, rank_of
-from matchengine.readers.recordings.workload import MAX_UINT64, Origins, ReplayWorkload
-from matchengine.readers.table_reader import CellParser, TableReader, mentions, one_of, optional
-
-_REQUIRED: Final = ("ts_recv", "ts_event", "instrument_id", "action", "side", "price", "size", "order_id", "sequence")
-_SIDES: Final = {"B": Side.BUY, "A": Side.SELL}
-_ORDER_BY_ORDER: Final = 160
-#: F_TOB and F_MBP: the row is a whole price level.
-_LEVEL_FLAGS: Final = 64 | 16
-#: A raw price counts units of this decimal place.
-_RAW_DECIMALS: Final = 9
-#: Whole prices from here on are raw: this one means 0.001.
-_MIN_RAW_PRICE: Final = 10**6
-_NO_PRICE: Final = str(MAX_INT64)
-_PRETTY_TIME: Final = re.compile(
-    r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d(?::?\d\d)?)?", re.ASCII | re.IGNORECASE
+from matchengine.exchange.types import Side
+from matchengine.readers.recordings.databento_rows import (
+    F_MAYBE_BAD_BOOK,
+    REQUIRED,
+    SIDES,
+    Row,
+    events_of,
+    is_packet_of_messages,
+    price_ticks,
+    read_rows,
 )
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
-
-
-class _Event(NamedTuple):
-    """One row.  ``price`` is as the file has it."""
-
-    line: int
-    time_ns: int
-    event_time: str
-    sequence: int
-    action: str
-    side: str
-    price: str
-    size: int
-    order_id: int
+from matchengine.readers.recordings.order_entry import KnownSide, OrderEntry, Part, rank_of
+from matchengine.readers.recordings.workload import Origins, ReplayWorkload
+from matchengine.readers.table_reader import TableReader, mentions
 
 
 def is_databento(content: bytes) -> bool:
@@ -61,145 +36,90 @@ def is_databento(content: bytes) -> bool:
 
 
 def load_databento(path: Path, content: bytes | None = None) -> tuple[ReplayWorkload, Origins]:
-    """Read ``path``, unless its ``content`` is given; raises InputError, and warns if the recorded book crosses."""
-    table = TableReader(path, _REQUIRED, content)
-    events = _read_events(table)
-    decimals, ticks = _ticks(path, {event.price for event in events if event.action != "R"})
-    translator = _Translator(table, ticks, may_trade=True)
-    translator.run(events)
-    if translator.crossing_line:
-        warnings.warn(
-            f"{path}: line {translator.crossing_line}: a bid reaches an ask, so all executions become reductions and "
-            'cancels; replay the table in OrderBook(phase="pre-open"), which does not match',
-            stacklevel=1,
-        )
-        translator = _Translator(table, ticks, may_trade=False)
-        translator.run(events)
+    """Read ``path``, unless its ``content`` is given; raises InputError, and warns once of an incomplete recording."""
+    table = TableReader(path, REQUIRED, content)
+    rows = read_rows(table)
+    decimals, ticks = price_ticks(path, {row.price for row in rows if row.has_order})
+    translator = _Translator(table, ticks)
+    for event in events_of(rows):
+        translator.translate(event)
+    if omissions := _omissions(rows, translator.first_unknown):
+        warnings.warn(f"{path}: the recording is incomplete, so its books may be wrong: {omissions}", stacklevel=1)
     return ReplayWorkload("DATABENTO", decimals, b"".join(translator.entry.commands)), translator.entry.origins
 
 
-def _read_events(table: TableReader) -> list[_Event]:
-    """The rows that are about resting orders."""
-    columns: dict[str, CellParser] = {
-        "rtype": optional(partial(_check_schema, table)),
-        "flags": optional(table.integer(0, 255)),
-        "publisher_id": str,
-        "instrument_id": str,
-        "ts_recv": _time_ns,
-        "ts_event": str,
-        "sequence": table.integer(0, MAX_UINT64, is_id=True),
-        "action": one_of(*"ACMRTFN"),
-        "side": one_of(*_SIDES, "N"),
-        "price": lambda text: "" if text in ("", _NO_PRICE) else table.decimal(text),
-        "size": table.integer(0, MAX_SIZE),
-        "order_id": table.integer(0, MAX_ORDER_ID, is_id=True),
-    }
-    others = table.other_columns(columns, re.compile(""))
-    events = []
-    first_book = None
-    for _, flags, publisher, instrument, *cells in table.rows(columns, ignore=others):
-        event = _Event(table.line, *cells)
-        book = f"instrument_id {instrument} of publisher_id {publisher or '?'}"
-        first_book = first_book or book
-        if book != first_book:
-            raise table.error(f"{book} follows {first_book}, but a book has one instrument; keep one in a file")
-        if event.action in "TN" or (event.action == "F" and event.side == "N"):
-            continue
-        if event.action != "R":
-            _check_order(table, event, flags or 0)
-        events.append(event)
-    return events
-
-
-def _check_schema(table: TableReader, text: str) -> None:
-    if table.number(text) != _ORDER_BY_ORDER:
-        raise ValueError(f"is not {_ORDER_BY_ORDER}; only the schema mbo has single orders")
-
-
-def _check_order(table: TableReader, event: _Event, flags: int) -> None:
-    if flags & _LEVEL_FLAGS:
-        raise table.error(f"flags {flags} mark a price level; this publisher does not send single orders")
-    if event.side not in _SIDES or not event.price:
-        raise table.error(f"action {event.action} needs a price, and the side A or B")
-    if Decimal(event.price) <= 0:
-        raise table.error(f"price {event.price} is not above 0; add an offset to all prices of the file")
-    if event.action in "AF" and not event.size:
-        raise table.error(f"action {event.action} needs a size above 0")
-
-
-def _time_ns(text: str) -> int:
-    if text.isascii() and text.isdigit():
-        time_ns = int(text)
-    elif parts := _PRETTY_TIME.fullmatch(text):
-        # A datetime has only microseconds.
-        whole, fraction, zone = parts.groups()
-        seconds = (datetime.fromisoformat(f"{whole}{zone or 'Z'}".upper()) - _EPOCH) // timedelta(seconds=1)
-        time_ns = seconds * 10**9 + int((fraction or "").ljust(9, "0"))
-    else:
-        raise ValueError("is not a time such as 2025-07-17T08:05:03.360842448Z or 1752739503360842448")
-    if not 0 <= time_ns <= MAX_INT64:
-        raise ValueError("is not a time from 1970 to 2262")
-    return time_ns
-
-
-def _ticks(path: Path, texts: Collection[str]) -> tuple[int, dict[str, int]]:
-    """The decimal places that the prices need, and each price in units of the last place."""
-    prices = {text: Decimal(text) for text in texts}
-    highest = max(prices.values(), default=Decimal(_MIN_RAW_PRICE))
-    are_whole = all(price == int(price) for price in prices.values())
-    if are_whole and highest >= _MIN_RAW_PRICE:
-        prices = {text: price.scaleb(-_RAW_DECIMALS) for text, price in prices.items()}
-    elif not any("." in text for text in texts):
-        raise InputError(f"{path}: price {highest} may be whole or count billionths; write prices with a decimal point")
-    decimals = max((len(f"{price:f}".partition(".")[2].rstrip("0")) for price in prices.values()), default=0)
-    ticks = {text: int(price.scaleb(decimals)) for text, price in prices.items()}
-    if max(ticks.values(), default=0) > MAX_INT64:
-        raise InputError(f"{path}: price {highest} does not fit 64 bits with the column's {decimals} decimal places")
-    return decimals, ticks
+def _omissions(rows: Sequence[Row], first_unknown: Row | None) -> str:
+    """The first signs that rows are missing, or ``""``."""
+    gap = next((row for row in rows if row.flags & F_MAYBE_BAD_BOOK), None)
+    signs = []
+    # After a gap, an unknown order says nothing about the beginning of the file.
+    if first_unknown and (gap is None or first_unknown.line < gap.line):
+        signs.append(
+            f"line {first_unknown.line} changes order {first_unknown.order_id}, which the file has not added; "
+            "request the data from midnight UTC, so that it begins with the whole book"
+        )
+    if gap:
+        signs.append(f"line {gap.line} has Databento's flag for a gap in the feed, F_MAYBE_BAD_BOOK")
+    return "; ".join(signs)
 
 
 class _Translator:
-    def __init__(self, table: TableReader, ticks: dict[str, int], *, may_trade: bool) -> None:
+    def __init__(self, table: TableReader, ticks: dict[str, int]) -> None:
         self.entry = OrderEntry()
-        #: The first line after which the best bid is not below the best ask, or 0.
-        self.crossing_line = 0
+        #: The first row that cancels or modifies an order which is not open.
+        self.first_unknown: Row | None = None
         self._table = table
         self._ticks = ticks
-        self._may_trade = may_trade
-        #: The side and the rank of each open order.
+        #: The open orders that the commands have not entered, because they would cross.
+        self._held = {side: KnownSide(side) for side in self.entry.sides}
+        #: The side and the rank of each open order.  The side is one of ``_held`` or of ``entry``.
         self._places: dict[int, tuple[KnownSide, int]] = {}
-        #: By order, the fills at the present ``ts_event`` that have not changed the book yet.
+        #: By order, the fills of the present event that have not changed the book yet.
         self._announced: dict[int, list[Part]] = {}
+        #: The executions of the present event that have not become trades.
+        self._unexplained = 0
 
-    def run(self, events: Sequence[_Event]) -> None:
-        event_time = None
-        for event in events:
-            if event.event_time != event_time:
-                event_time = event.event_time
-                self._drop_announced()
-            self.entry.message = event.sequence
-            self.entry.time_ns = event.time_ns
-            self._take(event)
-            if not self.crossing_line and self._is_crossed():
-                self.crossing_line = event.line
+    def translate(self, event: Sequence[Row]) -> None:
+        """Add the commands of an event."""
+        last = event[-1]
+        self.entry.time_ns = last.time_ns
+        has_own_books = is_packet_of_messages(event)
+        for row in event:
+            if self._held[Side.BUY].ranks or self._held[Side.SELL].ranks:
+                has_own_books = False
+            self.entry.message = row.sequence if has_own_books else last.sequence
+            self._take(row)
         self._drop_announced()
+        self._release()
+        if self._unexplained:
+            self.entry.count_unexplained(self._unexplained)
+            self._unexplained = 0
 
-    def _take(self, event: _Event) -> None:
-        if event.action == "R":
+    def _take(self, row: Row) -> None:
+        if row.has_order:
+            self._take_order(row)
+        elif row.action == "R":
             for order_id in [*self._places]:
                 self._remove(order_id)
-            return
-        known = self.entry.sides[_SIDES[event.side]]
-        part = Part(rank_of(known.side, self._ticks[event.price]), event.order_id, event.size)
-        if event.action == "F":
-            self._announced.setdefault(event.order_id, []).append(part)
-        elif event.action == "A":
-            if event.order_id in self._places:
-                raise self._table.error(f"order {event.order_id} is added, but is open already", event.line)
+        elif row.action == "F" and row.order_id in self._places:
+            # The fills of an auction have no side, and no incoming order causes them.
+            self._unexplained += 1
+
+    def _take_order(self, row: Row) -> None:
+        known = self.entry.sides[SIDES[row.side]]
+        part = Part(rank_of(known.side, self._ticks[row.price]), row.order_id, row.size)
+        is_open = row.order_id in self._places
+        if row.action in "CM" and not is_open:
+            self.first_unknown = self.first_unknown or row
+        if row.action == "F":
+            self._announced.setdefault(row.order_id, []).append(part)
+        elif row.action == "A":
+            if is_open:
+                raise self._table.error(f"order {row.order_id} is added, but is open already", row.line)
             # Some exchanges report the fills of an incoming order too, before its rest is added.
-            self._announced.pop(event.order_id, None)
+            self._announced.pop(row.order_id, None)
             self._set(known, part)
-        elif event.action == "C":
+        elif row.action == "C":
             self._cancel(known, part)
         else:
             self._modify(known, part)
@@ -212,7 +132,7 @@ class _Translator:
             known, order = self._open(part.order_id)
             left = max(order.quantity - part.quantity, 0)
             self._execute(order.order_id, order.quantity - left)
-            self._set(known, order._replace(quantity=left))
+            self._set(self.entry.sides[known.side], order._replace(quantity=left))
 
     def _modify(self, known: KnownSide, order: Part) -> None:
         filled = sum(fill.quantity for fill in self._announced.get(order.order_id, ()))
@@ -225,15 +145,15 @@ class _Translator:
         """Take the announced fills off an order, as trades where the matching explains them."""
         for fill in self._announced.pop(order_id, ()):
             if order_id not in self._places or not max_quantity:
-                self.entry.count_unexplained()
+                self._unexplained += 1
                 continue
             known, order = self._open(order_id)
             quantity = min(fill.quantity, order.quantity, max_quantity)
             max_quantity -= quantity
-            is_traded = self._may_trade and quantity == fill.quantity and self.entry.execute(known, [fill])
-            if not is_traded:
-                self.entry.withdraw(known, order._replace(quantity=quantity))
-                self.entry.count_unexplained()
+            may_trade = quantity == fill.quantity and not self._is_held(known)
+            if not (may_trade and self.entry.execute(known, [fill])):
+                self._withdraw(known, order._replace(quantity=quantity))
+                self._unexplained += 1
             if quantity == order.quantity:
                 del self._places[order_id]
 
@@ -241,34 +161,65 @@ class _Translator:
         """End the wait of fills that no C or M has followed.  Those of orders outside the book are hidden trades."""
         for order_id, fills in self._announced.items():
             if order_id in self._places:
-                self.entry.count_unexplained(len(fills))
+                self._unexplained += len(fills)
         self._announced.clear()
 
     def _set(self, known: KnownSide, order: Part) -> None:
         """Bring an order to this side, price and quantity.  Only a smaller quantity keeps its place in the queue."""
         if order.order_id in self._places:
             old_side, old = self._open(order.order_id)
-            if old_side is known and order.quantity:
-                if order.rank != old.rank or order.quantity > old.quantity:
-                    self.entry.move(known, old, order)
-                    self._places[order.order_id] = (known, order.rank)
-                elif order.quantity < old.quantity:
-                    self.entry.withdraw(known, old._replace(quantity=old.quantity - order.quantity))
+            is_same_level = old_side.side is known.side and order.rank == old.rank
+            if is_same_level and 0 < order.quantity <= old.quantity:
+                if order.quantity < old.quantity:
+                    self._withdraw(old_side, old._replace(quantity=old.quantity - order.quantity))
+                return
+            if old_side is known and order.quantity and not self._must_wait(known.side, order.rank):
+                self.entry.move(known, old, order)
+                self._places[order.order_id] = (known, order.rank)
                 return
             self._remove(order.order_id)
         if order.quantity:
+            self._add(known, order)
+
+    def _add(self, known: KnownSide, order: Part) -> None:
+        if self._must_wait(known.side, order.rank):
+            known = self._held[known.side]
+            known.add(*order)
+        else:
             self.entry.submit(known, order)
-            self._places[order.order_id] = (known, order.rank)
+        self._places[order.order_id] = (known, order.rank)
+
+    def _must_wait(self, side: Side, rank: int) -> bool:
+        # An order must not pass the held orders in the queue of its price.
+        return rank in self._held[side].queues or self._would_cross(side, rank)
+
+    def _would_cross(self, side: Side, rank: int) -> bool:
+        opposite = self.entry.sides[Side.BUY if side is Side.SELL else Side.SELL].ranks
+        return bool(opposite) and -rank >= opposite[0]
+
+    def _release(self) -> None:
+        """Enter the held orders that no longer cross."""
+        for side, held in self._held.items():
+            while held.ranks and not self._would_cross(side, held.ranks[-1]):
+                rank = held.ranks[-1]
+                for order_id, quantity in [*held.queues[rank].items()]:
+                    held.take(rank, order_id, quantity)
+                    self.entry.submit(self.entry.sides[side], Part(rank, order_id, quantity))
+                    self._places[order_id] = (self.entry.sides[side], rank)
+
+    def _is_held(self, known: KnownSide) -> bool:
+        return known is self._held[known.side]
+
+    def _withdraw(self, known: KnownSide, part: Part) -> None:
+        if self._is_held(known):
+            known.take(*part)
+        else:
+            self.entry.withdraw(known, part)
 
     def _remove(self, order_id: int) -> None:
-        self.entry.withdraw(*self._open(order_id))
+        self._withdraw(*self._open(order_id))
         del self._places[order_id]
 
     def _open(self, order_id: int) -> tuple[KnownSide, Part]:
         known, rank = self._places[order_id]
         return known, Part(rank, order_id, known.quantity(rank, order_id))
-
-    def _is_crossed(self) -> bool:
-        asks = self.entry.sides[Side.SELL].ranks
-        bids = self.entry.sides[Side.BUY].ranks
-        return bool(asks and bids) and -bids[0] >= asks[0]

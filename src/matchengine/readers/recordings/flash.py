@@ -18,6 +18,7 @@ from matchengine.exchange.types import (
     MAX_INT64,
     Side,
 )
+from matchengine.readers.binary_formats import check_not_binary
 from matchengine.readers.files import read_recording
 from matchengine.readers.recordings.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
 
@@ -49,6 +50,7 @@ def is_flash(content: bytes) -> bool:
 def load_flash(path: Path, content: bytes | None = None) -> FlashRecording:
     """Read ``path``, unless its ``content`` is given; raises InputError for a malformed file."""
     content = read_recording(path) if content is None else content
+    check_not_binary(path, content)
     _check_header(path, content)
     sequences, commands = array("Q"), []
     previous = -1

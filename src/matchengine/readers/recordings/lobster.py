@@ -20,6 +20,7 @@ import msgspec
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, Side
+from matchengine.readers.binary_formats import check_file_not_binary
 from matchengine.readers.files import find_file
 from matchengine.readers.recordings.lobster_day import translate
 from matchengine.readers.recordings.lobster_files import MAX_LEVELS, LobsterFiles, find_files, parse_seconds
@@ -56,6 +57,7 @@ class LobsterRecording(msgspec.Struct, frozen=True):
 def load_lobster(directory: Path, ignore: Collection[str] = ()) -> LobsterRecording:
     """Read ``directory``, without the columns ``ignore`` of its commands; raises InputError for a malformed file."""
     if not directory.is_dir():
+        check_file_not_binary(directory)
         raise InputError(f"{directory}: is not a directory, which the lobster format requires; unpack an archive first")
     if files := find_files(directory):
         return load_lobster_files(files)
