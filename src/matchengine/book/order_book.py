@@ -240,7 +240,8 @@ class OrderBook(_Generic[Value]):
         calls = self.__calls
         batch = calls.commands.rules(rules)
         with calls.lock:
-            return calls.trades_in(calls.engine.execute(batch, calls.time))
+            _, answer = calls.execute_at(batch, calls.time)
+            return calls.trades_in(answer)
 
     def advance_to(self, time: SupportsIndex | float | datetime | timedelta) -> tuple[Trade[Value], ...]:
         """Advance the clock, process the events that are due, such as an auction's end, and return their trades.
@@ -254,9 +255,8 @@ class OrderBook(_Generic[Value]):
         with calls.lock:
             if goal < calls.time:
                 raise ValueError(f"time: {goal} is before the book's time, {calls.time}")
-            calls.engine.execute(pack_batch(b""), goal)
-            calls.time = goal
-            return calls.trades_in(b"".join(calls.engine.take_notices()))
+            notices, _ = calls.execute_at(pack_batch(b""), goal)
+            return calls.trades_in(notices)
 
     def replay(
         self,
@@ -309,7 +309,7 @@ class OrderBook(_Generic[Value]):
             try:
                 return replays.Replayer(calls).replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
-                calls.time = calls.engine.time
+                calls.time = calls.engine._time  # noqa: SLF001 - Ctrl-C could interrupt the property
 
     # --- reports ---------------------------------------------------------------------------
 

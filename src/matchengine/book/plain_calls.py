@@ -10,9 +10,11 @@ unless all arguments are clearly valid.
 
 from __future__ import annotations
 
+import operator
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress
+from functools import partial
 from typing import Any, Final, Generic, Self, SupportsIndex, cast
 
 from msgspec import structs
@@ -222,6 +224,28 @@ class PlainCalls(Generic[Value]):
     def execute(self, records: bytes, text: bytes, /) -> bytes:
         """Execute one command's records, and return the response.  ``text`` registers a string client id, if any."""
         return self.engine.execute(pack_batch(records, KIND_TEXT_ORDERS if text else KIND_ORDERS) + text, self.time)
+
+    def execute_at(self, batch: bytes, time: int) -> tuple[bytes, bytes]:
+        """Set the clock and execute a valid batch.  Returns the responses to the due events, if any, and to the batch.
+
+        On the kernel, Ctrl-C takes effect before or after all of this.
+        """
+        engine = self.engine
+        kernel = engine.kernel
+        if kernel is None:
+            answer = engine.execute(batch, time)
+            self.time = time
+            return b"".join(engine.take_notices()), answer
+        steps: tuple[Callable[[], Any], ...] = (
+            partial(setattr, self, "time", time),
+            partial(setattr, engine, "_time", time),
+            partial(kernel.begin, batch, time, 0),
+            partial(kernel.step, MAX_INT64),
+            kernel.finish,
+        )
+        # Python handles Ctrl-C between calls that Python code makes, but not between the compiled calls of a ``map``.
+        *_, outcome = map(operator.call, steps)
+        return b"".join(outcome.notices), b"".join(outcome.answer)
 
     def read_order(self, answer: bytes, /) -> Order[Value]:
         """The order that a response refers to, with all trades in the response."""

@@ -92,7 +92,8 @@ class Reporter:
     def report_moved_stops(self, time: int) -> None:
         """Report the trailing stops that trades have moved."""
         for found in filter(None, map(self._engine.order_by_id, sorted(self._trailing))):
-            if found.stop_price != self.stops[found.order_id]:
+            # After Ctrl-C in ``add``, a stop may be missing from ``stops``, or be triggered already.
+            if found.stop_price and found.stop_price != self.stops.get(found.order_id):
                 self.stops[found.order_id] = found.stop_price
                 self.untaken.append(Report(self._decoder.open_order(found), "restated", None, time, None))
 
