@@ -184,7 +184,7 @@ def test_a_time_of_day_is_refused_with_the_remedy():
 def test_an_auction_that_ends_before_until_has_its_trades():
     table = {"time": [1, 2, 9], "side": [BUY, SELL, BUY], "quantity": 1, "price": 10, "message": [7, 8, 9]}
     trades = OrderBook(phase="pre-open", pre_open_at=1, continuous_at=4).replay(table, until=5).trades
-    assert [trades[name].tolist() for name in ("row", "time", "message")] == [[2], [5], [None]]
+    assert [trades[name].tolist() for name in ("row", "time", "message")] == [[2], [4], [None]]
 
 
 RECORDING = {

@@ -19,7 +19,7 @@ from decimal import Decimal
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
 
-from matchengine.book import arguments
+from matchengine.book import arguments, clock
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.copies import copied, copied_or_shared, picklable
@@ -32,7 +32,7 @@ from matchengine.book.times import parse_time
 from matchengine.errors import NewerVersionError
 from matchengine.exchange import codec
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import CommandRecord, pack_batch
+from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Phase, Rule
 
@@ -255,8 +255,8 @@ class OrderBook(_Generic[Value]):
         with calls.lock:
             if goal < calls.time:
                 raise ValueError(f"time: {goal} is before the book's time, {calls.time}")
-            notices, _ = calls.execute_at(pack_batch(b""), goal)
-            return calls.trades_in(notices)
+            _, trades = clock.advance(calls, goal)
+            return tuple(trades)
 
     def replay(
         self,

@@ -163,7 +163,6 @@ class RecordingRunner:
         self._writer = writer
         self._has_effect = rows.effects.astype(bool)
         self.add_texts = runner.add_texts
-        self.advance_to = runner.advance_to
 
     def run(self, start: int, end: int) -> bytearray:
         """See ``RowRunner.run``."""
@@ -171,7 +170,7 @@ class RecordingRunner:
         for row in (np.flatnonzero(self._has_effect[start:end]) + start).tolist():
             if start < row:
                 reports += self._runner.run(start, row)
-            # Orders that expire by the row's time must not count as being in the book.
+            # The clock must reach the row's time even if nothing is left of the row.
             reports += self._runner.advance_to(int(self._rows.times[row]), row)
             effect = self._rows.effects[row]
             reports += self._execute(row, effect) if isinstance(effect, Execution) else self._move(row, effect)

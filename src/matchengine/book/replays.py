@@ -6,9 +6,11 @@ reads the packed reports with NumPy.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+from matchengine.book import clock
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.plain_answers import Decoder
 from matchengine.book.plain_calls import PlainCalls
@@ -19,7 +21,7 @@ from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
 from matchengine.book.times import parse_time
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, MAX_COMMANDS, unpack_commands
-from matchengine.exchange.types import CommandType, ExecType, Reason, Rule, Side
+from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, ExecType, Reason, Rule, Side, TimeInForce
 from matchengine.util.extras import needs_extra
 
 with needs_extra("data"):
@@ -81,8 +83,8 @@ class Replayer:
             runner = RecordingRunner(self._engine, rows, runner, writer)
         outcomes = _Outcomes(rows, self._decoder)
         self._execute(runner, rows, outcomes)
-        if stop_time is not None:
-            outcomes.add(self._advance_to(runner, stop_time, len(rows)))
+        if stop_time is not None and (reports := self._advance_to(stop_time, len(rows), outcomes)):
+            outcomes.add(reports)
         trades = outcomes.trades(np.append(rows.times, self._engine.time), self._prices, self._quantities)
         if rows.messages is not None:
             trades["message"] = _messages_of(trades["row"], rows.messages)
@@ -122,16 +124,35 @@ class Replayer:
             end = min(start + _BATCH_ROWS, len(rows))
             if rows.texts is not None:
                 runner.add_texts(b"".join(rows.texts[start:end]))
+            outcomes.add(self._run_batch(runner, rows, start, end, outcomes))
+
+    def _run_batch(self, runner: RowRunner, rows: Rows, start: int, end: int, outcomes: _Outcomes) -> bytearray:
+        """Execute rows in stretches without a timed event, because the runner would let the clock jump over it."""
+        times = memoryview(rows.times)
+        expiring = _expiring_rows(rows, start, end)
+        auction_ns = self._engine.rule(INSTRUMENT, Rule.AUCTION_TIME) or MAX_INT64
+        parts: list[bytearray] = []
+        while start < end:
+            now = times[start]
+            next_due = self._engine.next_end() or MAX_INT64
+            if next_due <= now:
+                parts.append(self._advance_to(now, start, outcomes))
+                next_due = self._engine.next_end() or MAX_INT64
+            # The rows can schedule events too: a volatility auction's end, a DAY order's expiry, or another expiry.
+            next_due = min(next_due, now + auction_ns, now - now % A_DAY + A_DAY)
+            last_row = expiring[bisect_left(expiring, start)]
+            after = bisect_right(times, next_due - 1, start + 1, last_row + 1)
             if self._reporter is None:
-                outcomes.add(runner.run(start, end))
+                parts.append(runner.run(start, after))
             else:
-                outcomes.add(self._run_and_report(runner, rows, start, end, self._reporter))
+                parts.append(self._run_and_report(runner, rows, start, after, self._reporter))
+            start = after
+        # Most batches are one stretch, and copying their reports would slow a replay by a tenth.
+        return parts[0] if len(parts) == 1 else bytearray().join(parts)
 
     def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytearray:
         reports = bytearray()
         for row, time in enumerate(rows.times[start:end].tolist(), start):
-            # Advance the clock first: the reporter must see the timed events before the engine executes the command.
-            reports += self._advance_to(runner, time, row)
             answer = runner.run(row, row + 1)
             reports += answer
             if rows.attributes is not None and rows.attributes[row]:
@@ -155,11 +176,22 @@ class Replayer:
             self._calls.last_unnamed += count
         return commands
 
-    def _advance_to(self, runner: RowRunner, time: int, next_row: int) -> bytearray:
-        reports = runner.advance_to(time, next_row)
-        if reports and self._reporter:
-            self._calls.report(_NO_HEADER + reports, time)
+    def _advance_to(self, time: int, next_row: int, outcomes: _Outcomes) -> bytearray:
+        """Advance the clock, and return the reports of the events with trades, as reports of ``next_row``."""
+        packed, trades = clock.advance(self._calls, time)
+        reports = bytearray(packed)
+        if trades:
+            np.frombuffer(reports, REPORT)["command"] = next_row
+            outcomes.event_times |= {trade.trade_id: trade.time for trade in trades}
         return reports
+
+
+def _expiring_rows(rows: Rows, start: int, end: int) -> list[int]:
+    """The rows from ``start`` to ``end`` that have an expire time, followed by the last row."""
+    if rows.attributes is None:
+        return [end - 1]
+    is_expiring = rows.commands["how"][start:end] >> 4 == TimeInForce.GTD.value
+    return [*(np.flatnonzero(is_expiring) + start).tolist(), end - 1]
 
 
 def _messages_of(trade_rows: Array, messages: Array) -> Array:
@@ -174,6 +206,8 @@ class _Outcomes:
     def __init__(self, rows: Rows, decoder: Decoder) -> None:
         self.order_ids = np.zeros(len(rows), np.int64)
         self.rejections: dict[int, str] = {}
+        #: The time of each trade that a timed event made, by trade id.  Other trades have the time of their row.
+        self.event_times: dict[int, int] = {}
         self._fills = bytearray()
         self._decoder = decoder
         self._is_recorded = rows.is_recorded
@@ -208,9 +242,12 @@ class _Outcomes:
         lots = takers["last_qty"]
         is_sale = takers["side"] == Side.SELL.value
         client_ids = np.maximum(fills["cl_ord_id"], 0) if self._texts is None else np.array(self._texts, str)
+        trade_times = times[rows]
+        if self.event_times:
+            trade_times[takers["trade_id"].searchsorted([*self.event_times])] = [*self.event_times.values()]
         return {
             "trade_id": takers["trade_id"],
-            "time": times[rows],
+            "time": trade_times,
             "price": _nearest_floats(ticks, prices),
             "quantity": _nearest_floats(lots, quantities),
             "taker_side": takers["side"].astype(np.int8) * (takers["reason"] != Reason.AUCTION.value),
