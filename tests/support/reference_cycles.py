@@ -9,6 +9,7 @@ import gc
 import sys
 from collections import Counter, defaultdict
 from contextlib import asynccontextmanager
+from math import inf
 from pathlib import Path
 
 import matchengine
@@ -23,11 +24,19 @@ async def leaving_no_cycles():
     gc.disable()
     try:
         yield
-        await asyncio.sleep(0.1)  # servers notice the end of a call later than their clients
+        await _tasks_have_settled()
         found = _cycles_that_hold_ours()
     finally:
         gc.enable()
     assert not found, "\n".join(f"{cycle}\n    holds {dict(held.most_common(5))}" for cycle, held in found.items())
+
+
+async def _tasks_have_settled():
+    """Servers notice the end of a call later than their clients, so wait until no more tasks end."""
+    count = inf
+    while len(asyncio.all_tasks()) < count:
+        count = len(asyncio.all_tasks())
+        await asyncio.sleep(0.3)
 
 
 def _cycles_that_hold_ours():

@@ -1,4 +1,4 @@
-"""Stopping the work in flight raises the owner's error, and leaves the cancellations of a caller alone."""
+"""Stopping the work in flight cancels only the work, and leaves the cancellations of a caller alone."""
 
 import asyncio
 
@@ -7,11 +7,11 @@ import pytest
 from matchengine.util.work_in_flight import WorkInFlight
 
 
-async def test_stopped_work_raises_the_error_in_a_task_that_continues():
-    work = WorkInFlight(LookupError)
+async def test_stopped_work_is_cancelled_in_a_task_that_continues():
+    work = WorkInFlight()
 
     async def call():
-        with pytest.raises(LookupError):
+        with pytest.raises(asyncio.CancelledError):
             await work.run(work.run(asyncio.Event().wait()))
         return await work.run(asyncio.sleep(0, "later work"))
 
@@ -23,9 +23,9 @@ async def test_stopped_work_raises_the_error_in_a_task_that_continues():
 
 
 async def test_a_caller_that_is_cancelled_as_well_stays_cancelled():
-    work = WorkInFlight(LookupError)
+    work = WorkInFlight()
     caller = asyncio.create_task(work.run(asyncio.Event().wait()))
     await asyncio.sleep(0)
     caller.cancel()
     await work.stop()
-    assert caller.cancelled()
+    assert (caller.cancelled(), caller.cancelling()) == (True, 1)

@@ -8,7 +8,7 @@ open for as long as the call exists, even after its channel is closed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -34,13 +34,12 @@ def _drop_cancellation(task: asyncio.Task[Any]) -> None:
 
 
 class WorkInFlight:
-    """The work that callers are doing in their own tasks, which :meth:`stop` ends with the result of ``new_error``.
+    """The work that callers are doing in their own tasks, which :meth:`stop` ends with CancelledError.
 
-    As with :func:`asyncio.timeout`, only the work is cancelled, and its task continues with the error.
+    As with the calls of a gRPC channel that is closed, only the work is cancelled, and not its task.
     """
 
-    def __init__(self, new_error: Callable[[], Exception]) -> None:
-        self._new_error = new_error
+    def __init__(self) -> None:
         #: The tasks that are inside :meth:`run`, and whether each has been stopped.
         self._tasks: dict[asyncio.Task[Any], bool] = {}
 
@@ -50,19 +49,15 @@ class WorkInFlight:
         assert task is not None
         if task in self._tasks:
             return await work
-        cancellations = task.cancelling()
         self._tasks[task] = False
         try:
             return await work
         except asyncio.CancelledError as error:
             drop_frames(error)
-            is_only_stopped = self._tasks[task] and task.cancelling() == cancellations + 1
-            if not is_only_stopped:
-                raise
+            raise
         finally:
             if self._tasks.pop(task):
                 task.uncancel()
-        raise self._new_error()
 
     async def stop(self) -> None:
         """End the present work, and give it a turn to cancel the tasks that it has started.  Later work may run."""

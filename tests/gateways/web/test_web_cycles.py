@@ -78,4 +78,3 @@ async def test_futures_leave_no_cycles():
         await asyncio.to_thread(reset_market, venue)
         async with leaving_no_cycles():
             await asyncio.to_thread(trade_futures, next(bots_of(venue)))
-            await asyncio.sleep(0.3)  # for the feeds to end

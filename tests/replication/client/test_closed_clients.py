@@ -90,7 +90,7 @@ async def test_with_a_call_in_flight(cluster, use):
             node.engine._asked = None
         await client.close()
         (error,) = await asyncio.gather(call, return_exceptions=True)
-        assert isinstance(error, StoppedError)
+        assert isinstance(error, StoppedError | asyncio.CancelledError)
 
 
 async def test_closing_ends_the_wait_for_the_identity_of_the_cluster(cluster):

@@ -88,10 +88,11 @@ async def test_two_founders_that_differ_wait_for_the_third_and_the_odd_one_stops
         error = await stopping
         assert "the member PAID of the command" in error
         assert "Start this node with the program of the others" in error
-        assert await paying == "PAID"
         with pytest.raises(MatchEngineError):
             await snapshot
+        # The odd one may have stopped before it answered the new node, which then cannot help to elect a leader.
         (corrected,) = await cluster.start("c", machine=Orders, **settings)
+        assert await paying == "PAID"
         assert (await served_by(corrected)).names == ["PAID"]
 
 

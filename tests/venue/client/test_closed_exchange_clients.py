@@ -10,7 +10,7 @@ from tests.replication.client.conftest import ExchangeCluster
 from async_waiting import until
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, sync
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import NoLeaderError, RefusedError, StoppedError
+from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.server.batches import OrderRate
@@ -112,7 +112,7 @@ async def test_a_reader_with_a_call_in_flight(cluster, use):
                 node.engine.hang()
             call = asyncio.create_task(use(reader))
             await until(lambda: any(node.engine._asked for node in cluster.nodes))
-        with pytest.raises(StoppedError) as _kept:
+        with pytest.raises(asyncio.CancelledError) as _kept:
             await call
 
 
@@ -123,7 +123,7 @@ async def test_a_reader_with_a_subscriber_that_waits(cluster):
             await anext(books)
             waiting = asyncio.ensure_future(anext(books))
             await depth(reader)
-        with pytest.raises(StoppedError) as _kept:
+        with pytest.raises(asyncio.CancelledError) as _kept:
             await waiting
 
 
@@ -135,7 +135,7 @@ async def test_a_reader_that_is_closed_at_any_step_of_its_first_reads(cluster):
                 for _ in range(1 + turns):
                     await asyncio.sleep(0)
             errors = [each for each in await reads if isinstance(each, BaseException)]
-            assert all(isinstance(error, StoppedError) for error in errors)
+            assert all(isinstance(error, asyncio.CancelledError) for error in errors)
 
 
 async def test_a_reader_whose_subscriber_was_cancelled(cluster):

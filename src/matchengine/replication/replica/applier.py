@@ -133,18 +133,7 @@ class Applier:
         #: Callers of :meth:`wait_beyond`.  Unlike reads, they may wait for an index that is not committed yet, so they
         #: must not count in :attr:`awaited`.
         self._waiting_for_more = WaitingReads()
-        #: Whether the worker is pre-faulting memory for the next snapshot, and whether it has finished.
-        self._warming = False
-        self._is_warm = False
-        self._capturing = False
-        self._persisting = False
-        #: Whether the last captured state is in no durable snapshot, because its snapshot is under way or has failed.
-        self._is_capture_unwritten = False
-        #: Why the last attempt found the state unstorable; empty once a snapshot was taken or restored.
-        self.snapshot_fault = ""
         self._stopped = False
-        self._asked: list[Done] = []
-        self._served: list[Done] = []
         self._examiners: dict[int, Settle[Any]] = {}
         self._examinations = count(1)
         self.restoring = False
@@ -154,11 +143,25 @@ class Applier:
         self._applied_term: Term = 0
         self._configuration = Configuration()
         self._configuration_index: Index = 0
-        self._start_counting()
-        self._due_bytes = policy.bytes
-        self._head_start = policy.head_start
+        self._init_snapshots()
         if snapshot is not None:
             self._start_restore(snapshot)
+
+    def _init_snapshots(self) -> None:
+        #: Whether the worker is pre-faulting memory for the next snapshot, and whether it has finished.
+        self._warming = False
+        self._is_warm = False
+        self._capturing = False
+        self._persisting = False
+        #: Whether the last captured state is in no durable snapshot, because its snapshot is under way or has failed.
+        self._is_capture_unwritten = False
+        #: Why the last attempt found the state unstorable; empty once a snapshot was taken or restored.
+        self.snapshot_fault = ""
+        self._asked: list[Done] = []
+        self._served: list[Done] = []
+        self._start_counting()
+        self._due_bytes = self._policy.bytes
+        self._head_start = self._policy.head_start
 
     def stop(self, error: Exception) -> None:
         """Stop applying; all waiting callbacks get ``error``."""

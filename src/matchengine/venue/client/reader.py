@@ -125,7 +125,7 @@ class ExchangeReader:
         return reader
 
     async def close(self) -> None:
-        """Close the connections.  Reads in flight raise StoppedError."""
+        """Close the connections.  Reads and feeds in flight are cancelled."""
         await self._read_nodes.close()
 
     async def __aenter__(self) -> Self:

@@ -19,7 +19,6 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
-from matchengine.errors import StoppedError
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.nodes.batching_channel import stub_on
 from matchengine.replication.client.nodes.channel_pool import Channels
@@ -58,7 +57,7 @@ class KnownNodes:
         self.given = tuple(given)
         self.channels = channels
         #: The reads in flight.  They end before the channels are closed, or they would open new ones.
-        self.reads = WorkInFlight(lambda: StoppedError("the client was closed"))
+        self.reads = WorkInFlight()
         #: How many surveys have ended.
         self.surveys = 0
         #: By cluster id, the highest log index in any response to a read.

@@ -81,7 +81,6 @@ class ReadsInTurn:
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
         WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError if all are too old.
-        StoppedError if the client is closed meanwhile.
         A caller that wants to see the read's progress passes its own ``route`` for that ``order``.
         """
         turn = self._turn
