@@ -126,6 +126,21 @@ async def test_a_command_that_times_out_while_there_is_no_leader_is_never_sent(c
     assert cluster.recorder.commands == [b"a", b"c"]
 
 
+@pytest.mark.parametrize("turns", [0, 5])
+async def test_submit_waits_for_no_leader_although_a_batch_does(cluster, client, turns):
+    cluster.leader = None
+    calls = [asyncio.create_task(client.apply(b"a"))]
+    await until(lambda: not client.session.has_stream)
+    for command in (b"b", b"d"):
+        calls.append(asyncio.create_task(client.apply(command)))
+        for _ in range(1 + turns):
+            await asyncio.sleep(0)
+        calls.append(await client.submit(command.upper()))
+    cluster.leader = cluster.nodes[1]
+    await asyncio.gather(*calls)
+    assert cluster.recorder.commands == [b"a", b"b", b"B", b"d", b"D"]
+
+
 async def test_a_batch_ends_although_its_callers_have_left(cluster, client):
     cluster.leader = None
     calls = []

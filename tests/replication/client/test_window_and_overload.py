@@ -193,6 +193,31 @@ async def test_a_slow_batch_refuses_nothing_afterwards(stalls, options):
     assert await outcomes_of(calls) == {"answered": len(calls)}
 
 
+async def test_a_way_that_has_become_longer_is_no_backlog():
+    node = Node(0.0001, link_s=0.1)
+    batcher = node.batcher()
+    calls = await offer(partial(begin, batcher), 20, 1, step_s=0.005)
+    node._one_way_s = 0.8
+    calls += await offer(partial(begin, batcher), 20, 60, step_s=0.05)
+    await outcomes_of(calls)
+    assert Counter(map(outcome_of, calls[-400:])) == {"answered": 400}
+
+
+async def test_the_quick_end_of_a_burst_is_sent_although_its_beginning_was_slow():
+    node = Node(4.0)
+    batcher = node.batcher(max_room=1, max_in_flight=1)
+    calls = [begin(batcher) for _ in range(12)]
+    calls[0].future.add_done_callback(lambda _: node.loop.call_later(1, setattr, node, "_execute_s", 0.001))
+    assert await outcomes_of(calls) == {"answered": 12}
+
+
+async def test_a_small_window_limits_the_commands_with_ids_at_any_distance():
+    window = Client("127.0.0.1:1", window=8)._window
+    assert window.max_unary_calls == 8
+    window.learn(pb.ExecuteResponse(execute_s=0.0004, commit_s=0.08, window=200))
+    assert window.max_unary_calls == 8
+
+
 async def test_commands_that_take_most_of_their_timeout_are_still_sent():
     batcher = Node(0.0001, commit_s=0.85 * TIMEOUT_S).batcher()
     calls = await offer(partial(begin, batcher), 2, 3 * TIMEOUT_S, step_s=0.1)

@@ -229,7 +229,7 @@ class Batcher(Generic[C]):
         """Take the next calls from the queue, without those that were given up or would be answered too late."""
         waiting = self._waiting
         timeout_s = waiting[0].timeout_s
-        needed_s = self._pace.needed_s(timeout_s)
+        needed_s = self._pace.needed_s(timeout_s, waiting[-1].left_s(now_s))
         max_room = min(self._max_room, self._pace.max_load(timeout_s))
         max_bytes = MAX_UNARY_BYTES - self._unary_bytes_in_flight
         min_bytes = int(MAX_UNARY_BYTES / self._window.max_unary_calls)

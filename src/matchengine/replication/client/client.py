@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
+from math import inf
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
@@ -114,7 +115,8 @@ class Client(SessionClient[bytes, bytes]):
         window: int = WINDOW,
         tls: TlsPath = "",
     ) -> None:
-        self._window = CommandWindow(lambda: self.channels.round_trip_s(self.session.leader))
+        unary_limit = window if window < WINDOW else inf
+        self._window = CommandWindow(lambda: self.channels.round_trip_s(self.session.leader), unary_limit)
         new_stream = partial(BatchingStream, self._window)
         super().__init__(
             MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls, new_stream=new_stream

@@ -45,7 +45,9 @@ class Pace:
         self._timed: object = None
         self._began_s = 0.0
         self._timed_load = 0.0
+        #: The time of a call that waits for no others, and the load at which it was measured.
         self._fastest_s = inf
+        self._fastest_load = 0.0
         self._earlier_s = 0.0
         self._last_s = 0.0
         self._last_load = 0.0
@@ -68,13 +70,21 @@ class Pace:
         self._earlier_s = self._last_s
         self._last_s = now_s - self._began_s
         self._last_load = self._timed_load
-        self._fastest_s = min(self._fastest_s, self._last_s)
+        # If even the same load takes longer now, the way has become longer, and a still smaller load would not help.
+        if self._last_s < self._fastest_s or self._last_load <= self._fastest_load:
+            self._fastest_s = self._last_s
+            self._fastest_load = self._last_load
 
-    def needed_s(self, timeout_s: float) -> float:
-        """How much of its timeout a call must have left to be worth sending."""
+    def needed_s(self, timeout_s: float, newest_left_s: float) -> float:
+        """How much of its timeout a call must have left to be worth sending.
+
+        It is 0 if even the newest waiting call has less left.  A refusal would then make room for nobody, and the calls
+        may be quicker than the measured ones.
+        """
         self._forget_earlier_leader()
         took_s = min(self._earlier_s, self._last_s)
-        return took_s + min(_MARGIN_FACTOR * took_s, _MARGIN_SHARE * timeout_s)
+        needed_s = took_s + min(_MARGIN_FACTOR * took_s, _MARGIN_SHARE * timeout_s)
+        return needed_s if needed_s <= newest_left_s else 0.0
 
     def max_load(self, timeout_s: float) -> float:
         """The largest load in flight that leaves calls with this timeout enough time."""

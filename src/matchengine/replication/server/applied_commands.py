@@ -79,7 +79,7 @@ class AppliedCommands:
 
     def window_of(self, request: ApplyRequest) -> int:
         """How many commands the request's session may have in flight; 0 for any number."""
-        return self._machine.cost_of(request.session_id).window
+        return self._machine.window_of(request.session_id)
 
     def _checked(self, command: bytes) -> bytes:
         require_at_most("command", len(command), MAX_COMMAND_BYTES, "bytes")

@@ -201,8 +201,12 @@ class SessionMachine:
         session = self._table.sessions.get(session_id)
         return None if session is None else session.name
 
+    def window_of(self, session_id: int) -> int:
+        """How many commands a session may have at the node; 0, which means no limit, if costs are not measured."""
+        return self.cost_of(session_id).window
+
     def cost_of(self, session_id: int) -> CommandCost:
-        """What a session's commands cost; all zeros, which means no limit to its window, if costs are not measured."""
+        """What a session's commands cost; all zeros if costs are not measured."""
         if self._costs is None:
             return CommandCost()
         session = self._table.sessions.get(session_id)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from math import inf
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -134,9 +135,12 @@ class BatchedCommands:
 
     async def _send_in_session(self, calls: list[_SessionCall]) -> None:
         """Return when all commands have ended, also those whose callers have given up."""
+        # A call without a timeout must not wait for the end of an outage.
+        needs_leader = all(call.timeout_s < inf for call in calls)
         try:
             last = await self._session.submit_batch(
-                lambda: [(call.command, call.begin()) for call in calls if not call.future.done()]
+                lambda: [(call.command, call.begin()) for call in calls if not call.future.done()],
+                needs_leader=needs_leader,
             )
         except MatchEngineError as error:
             fail_all(calls, error)

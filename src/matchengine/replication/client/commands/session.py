@@ -146,6 +146,7 @@ class ClientSession(Generic[C, A]):
         self._has_leader = asyncio.Event()
         #: The number of callers that wait for a leader, or behind those that do.
         self._waiting_in_line = 0
+        self._line_moves = asyncio.Event()
         self._has_had_calls = False
         #: The event loop in which this client was first used.
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -364,6 +365,9 @@ class ClientSession(Generic[C, A]):
 
     async def _until_connected(self) -> None:
         await self._has_leader.wait()
+        self._raise_failure()
+
+    def _raise_failure(self) -> None:
         if self._failure is not None:
             self._owes_news = False
             raise self._failure
@@ -392,9 +396,11 @@ class ClientSession(Generic[C, A]):
             return ticket
 
         await self.until_open()
-        return (await self._slots.fill(enqueue)).future
+        return (await self._slots.fill(enqueue, deadline_s)).future
 
-    async def submit_batch(self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]]) -> Ticket[A] | None:
+    async def submit_batch(
+        self, take: Callable[[], Sequence[tuple[C, Ticket[A]]]], *, needs_leader: bool = True
+    ) -> Ticket[A] | None:
         """Wait for one slot and for a leader, queue the commands from ``take()``, and return the last one's ticket.
 
         Once queued, these commands cannot be withdrawn.  So ``take`` runs as late as possible, and can omit the calls
@@ -402,7 +408,7 @@ class ClientSession(Generic[C, A]):
         """
 
         async def enqueue() -> Ticket[A] | None:
-            await self._take_turn()
+            await self._take_turn(needs_leader=needs_leader)
             ticket = None
             for command, ticket in take():
                 self.driver.add(command, ticket)
@@ -440,7 +446,7 @@ class ClientSession(Generic[C, A]):
             return ticket
 
         await self.until_open()
-        ticket = await self._slots.fill(enqueue)
+        ticket = await self._slots.fill(enqueue, deadline_s)
         try:
             return await ticket.future
         except asyncio.CancelledError:
@@ -451,18 +457,29 @@ class ClientSession(Generic[C, A]):
             raise
 
     async def _take_turn(self, deadline_s: float = inf, *, needs_leader: bool = True) -> None:
-        """Return when the caller may queue its command.  It overtakes no caller that waits for a leader."""
+        """Return when the caller may queue its command.
+
+        A caller that needs no leader must neither wait for one nor overtake others, so it takes the line along.
+        """
         self._renew_or_raise()
-        if self._waiting_in_line or (needs_leader and not self.has_stream):
+        must_wait = needs_leader and not self.has_stream
+        if must_wait or self._waiting_in_line:
             self._waiting_in_line += 1
             try:
-                if self._has_leader.is_set():
-                    await asyncio.sleep(0)  # earlier waiters have been woken, but have not run yet
-                await self._until_connected()
+                if must_wait:
+                    await self._line_moves.wait()
+                else:
+                    self._move_line()
+                    await asyncio.sleep(0)  # earlier callers have been woken, but have not run yet
             finally:
                 self._waiting_in_line -= 1
+            self._raise_failure()
         if deadline_s < inf:
             self._slots.require_time(deadline_s, self._calls.timeout_s)
+
+    def _move_line(self) -> None:
+        self._line_moves.set()
+        self._line_moves.clear()
 
     # --- calls to the leader without a sequence number -------------------------------------
 
@@ -530,6 +547,7 @@ class ClientSession(Generic[C, A]):
             ticket.fail(error)
             ticket.end()
         self._has_leader.set()
+        self._move_line()
 
     def sliced(self, ticket: Ticket[A], response: Any, known: int) -> None:
         """Handle a slice of an answer other than the last; its first ``known`` units were received before."""
@@ -554,6 +572,7 @@ class ClientSession(Generic[C, A]):
         """Record that a stream to the leader has opened (``on``) or closed."""
         if on:
             self._has_leader.set()
+            self._move_line()
             self._unary_calls.call_if_due()
         else:
             self._has_leader.clear()

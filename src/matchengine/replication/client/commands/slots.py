@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from math import inf
 from typing import Any, TypeVar
 
 from matchengine.replication.client.commands.tickets import Ticket
@@ -20,10 +21,12 @@ class Slots:
         self._pace = Pace(route)
         #: The callers that hold a slot or wait for one.
         self._users = 0
+        self._newest_deadline_s = inf
 
-    async def fill(self, enqueue: Callable[[], Awaitable[T]]) -> T:
+    async def fill(self, enqueue: Callable[[], Awaitable[T]], deadline_s: float = inf) -> T:
         """Wait for a slot, and then for ``enqueue()``.  If that returns a ticket, the slot is held until it ends."""
         self._users += 1
+        self._newest_deadline_s = deadline_s
         try:
             await self._free.acquire()
         except BaseException:
@@ -45,7 +48,8 @@ class Slots:
 
     def require_time(self, deadline_s: float, timeout_s: float) -> None:
         """Raise TooLateError if a command that is sent now would be answered after its deadline."""
-        if deadline_s - asyncio.get_running_loop().time() < self._pace.needed_s(timeout_s):
+        now_s = asyncio.get_running_loop().time()
+        if deadline_s - now_s < self._pace.needed_s(timeout_s, self._newest_deadline_s - now_s):
             raise TooLateError
 
     def _release(self) -> None:

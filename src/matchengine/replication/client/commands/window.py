@@ -6,6 +6,7 @@ It is bounded in the node's time and in bytes, and both bounds grow with the rou
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from typing import Final
 
 from matchengine.replication.client.batching import FULL_BATCHES, Window
@@ -26,14 +27,18 @@ def room_for(size_bytes: int) -> int:
 
 
 class CommandWindow(Window):
-    """Follows the costs that the leader reports.  ``link_s()`` is the round trip between the client and the leader."""
+    """Follows the costs that the leader reports.  ``link_s()`` is the round trip between client and leader.
+
+    A program can set ``unary_limit`` to fit its quota of open calls, in which each command with an id counts.
+    """
 
     min_calls = MIN_WINDOW
 
-    def __init__(self, link_s: Callable[[], float]) -> None:
+    def __init__(self, link_s: Callable[[], float], unary_limit: float = inf) -> None:
+        self._unary_limit = unary_limit
         self._link_s = link_s
         self._resize(UNKNOWN_COST_S, 0.0)
-        self.max_unary_calls = self.max_calls
+        self.max_unary_calls = min(self.max_calls, self._unary_limit)
 
     def learn(self, response: pb.ApplyResponse | pb.ExecuteResponse) -> None:
         """Adapt the window to a response of the leader."""
@@ -42,7 +47,7 @@ class CommandWindow(Window):
             execute_s = BACKLOG_S / response.window
         self._resize(execute_s, response.commit_s + self._link_s())
         if isinstance(response, pb.ExecuteResponse):
-            self.max_unary_calls = self.max_calls
+            self.max_unary_calls = min(self.max_calls, self._unary_limit)
 
     def _resize(self, execute_s: float, round_trip_s: float) -> None:
         self.call_s = execute_s
