@@ -58,6 +58,21 @@ def trades(replay):
 
 # --- events ----------------------------------------------------------------------------------
 
+
+@pytest.mark.parametrize(
+    ("event", "makers"),
+    [
+        ("T B 10.5 2 0,F A 10.5 1 4,F A 10.5 1 2,C A 10.5 1 4,C A 10.5 1 2", [2, 4]),
+        ("T B 10.5 1 0,F A 10.5 1 4,C A 10.5 1 4,C A 10.5 1 2", [4]),
+        ("T B 10.5 1 1,F B 10.5 1 1,F A 10.5 1 2,M B 10.0 4 1,C A 10.5 1 2", [2]),
+    ],
+    ids=["out of turn", "behind a later cancel", "with the incoming order's own fill"],
+)
+def test_the_fills_of_an_event_are_explained_in_any_order(read, event, makers):
+    replay = OrderBook().replay(read(lines(*BOOK, "A A 10.5 1 4", event)))
+    assert ([each - 1 for each in replay.trades["maker_cl_ord_id"]], replay.unexplained) == (makers, 0)
+
+
 REST_FIRST = (*BOOK, "T B 10.5 1 4, F A 10.5 1 2, A B 10.5 2 4, C A 10.5 1 2", "F A 11.0 4 3, M A 11.0 5 3")
 
 

@@ -245,3 +245,34 @@ def test_no_recorded_order_of_a_real_day_outgrows_its_recording(shared_data):
         book.market(chance.choice([BUY, SELL]), chance.randint(1, 300), account=1)
         if alone.best_bid:
             book.limit(chance.choice([BUY, SELL]), chance.randint(1, 300), alone.best_bid, account=1)
+
+
+# --- tables that only look like recordings ---------------------------------------------------
+
+
+def like_a_recording(**columns):
+    count = len(columns["side"])
+    return {"time": [1] * count, "message": [1] * count, "unexplained": [0] * count, **columns}
+
+
+def test_a_crossed_book_takes_further_tables_as_they_are():
+    book = OrderBook(phase="pre-open")
+    book.replay(like_a_recording(side=[BUY, SELL], quantity=5, price=[101, 99], cl_ord_id=[1, 2]))
+    for rows in (1, 2):
+        book.replay(like_a_recording(side=[SELL] * rows, quantity=5, price=101, time_in_force="ioc"))
+    assert [order.remaining for order in book.open_orders(account=0)] == [5, 5]
+
+
+def test_a_table_with_an_iceberg_is_no_recording():
+    book = OrderBook()
+    orders = {"side": [SELL, SELL, BUY], "quantity": [10, 10, 8], "price": 100, "cl_ord_id": [1, 2, 3]}
+    book.replay(like_a_recording(**orders, display_quantity=[2, None, None], time_in_force=["gtc", "gtc", "ioc"]))
+    assert [order.remaining for order in book.open_orders(account=0)] == [8, 4]
+
+
+@pytest.mark.parametrize(("account", "own_id"), [(0, 9), (7, 9), (0, "mine")])
+def test_own_rows_in_the_table_leave_no_dead_order(account, own_id):
+    book = OrderBook()
+    orders = {"side": [SELL, SELL, BUY], "quantity": 10, "price": [100, 99, 100], "cl_ord_id": [1, own_id, 3]}
+    book.replay(like_a_recording(**orders, account=[account, 1, account], time_in_force=["gtc", "gtc", "ioc"]))
+    assert len(book) == 0

@@ -172,4 +172,4 @@ def test_a_cme_day_gives_its_quotes_and_only_its_trades(shared_data, tmp_path):
     )
     trades = Counter(zip(day.trades["maker_cl_ord_id"] - 1, day.trades["price"], day.trades["quantity"], strict=True))
     assert trades <= fills
-    assert (trades.total(), day.unexplained, fills.total()) == (5690, 674, 6371)
+    assert (trades.total(), day.unexplained, fills.total()) == (6187, 74, 6371)

@@ -61,15 +61,23 @@ def with_recorded_effects(rows: Rows, engine: MatchingEngine) -> Rows:
     """The rows with ``is_recorded`` and ``effects``, or unchanged if they prove to be no recording of market data."""
     accounts = rows.commands["account"]
     # A table with several accounts has the user's own rows too.
-    account = int(accounts[0]) if (accounts == accounts[0]).all() else 0
+    account = _most_frequent(accounts)
     places = np.flatnonzero(accounts == account)
+    # No reader of market data gives an order a text id or a further attribute.
+    if any(extra is not None and extra[places].astype(bool).any() for extra in (rows.texts, rows.attributes)):
+        return rows
     commands = rows.commands.take(places)
-    earlier = [*_earlier_orders(engine, account)]
+    is_incoming = (commands["type"] == CommandType.NEW.value) & (commands["how"] == _IOC_LIMIT)
+    is_move = (commands["flags"] == _MOVE_FLAGS) & (commands["cl_ord_id"] == 0)
+    # Reading a large book takes long, and only executions and moves depend on it.
+    earlier = [*_earlier_orders(engine, account)] if (is_incoming | is_move).any() else []
     reports = _run_alone(np.frombuffer(b"".join(earlier) + commands.tobytes(), commands.dtype))
     positions = reports["command"].astype(np.int64) - len(earlier)
     kinds = reports["exec_type"]
-    is_incoming = (commands["type"] == CommandType.NEW.value) & (commands["how"] == _IOC_LIMIT)
     makers = np.flatnonzero(kinds == ExecType.TRADE.value)[1::2]
+    is_book_crossed = (positions[makers] < 0).any()
+    if is_book_crossed:
+        return rows
     # In order entry, as opposed to market data, orders that may rest trade too.
     if (~is_incoming[positions[makers]] & (reports["order_id"][makers] > len(earlier))).any():
         return rows
@@ -81,13 +89,19 @@ def with_recorded_effects(rows: Rows, engine: MatchingEngine) -> Rows:
     for row, name, lots in _cells(places[positions[makers]], reports["cl_ord_id"][makers], reports["last_qty"][makers]):
         effects[row] = effects[row] or Execution(account, {})
         effects[row].fills[name] = lots
-    is_move = (commands["flags"] == _MOVE_FLAGS) & (commands["cl_ord_id"] == 0)
     moves = np.flatnonzero(kinds == ExecType.REPLACED.value)
     moves = moves[is_move[positions[moves]]]
     open_lots = _open_before(reports)[moves]
     for row, *order in _cells(places[positions[moves]], reports["cl_ord_id"][moves], reports["side"][moves], open_lots):
         effects[row] = Move(account, *order)
     return structs.replace(rows, is_recorded=is_recorded, effects=effects)
+
+
+def _most_frequent(accounts: Array) -> int:
+    if (accounts == accounts[0]).all():
+        return int(accounts[0])
+    values, counts = np.unique(accounts, return_counts=True)
+    return int(values[counts.argmax()])
 
 
 def _cells(*columns: Array) -> Iterator[tuple[int, ...]]:

@@ -109,7 +109,7 @@ class Replayer:
             if needs_times and "time" not in table:
                 raise ValueError("until: the table has no column time")
             rows = parse_rows(table, self._prices, self._quantities, now)
-            may_be_recording = len(rows) and rows.texts is None and all(map(table.__contains__, _RECORDING_COLUMNS))
+            may_be_recording = len(rows) and all(map(table.__contains__, _RECORDING_COLUMNS))
             return with_recorded_effects(rows, self._engine) if may_be_recording else rows
         if keywords:
             raise TypeError(f"{next(iter(keywords))}: the rest of a replay takes no columns; give them with the table")

@@ -11,6 +11,7 @@ Rules of this file:
 from __future__ import annotations
 
 import warnings
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -84,7 +85,7 @@ class _Translator:
         last = event[-1]
         self.entry.time_ns = last.time_ns
         has_own_books = is_packet_of_messages(event)
-        for row in event:
+        for row in event if has_own_books else self._in_matching_order(event):
             if self._held[Side.BUY].ranks or self._held[Side.SELL].ranks:
                 has_own_books = False
             self.entry.message = row.sequence if has_own_books else last.sequence
@@ -94,6 +95,36 @@ class _Translator:
         if self._unexplained:
             self.entry.count_unexplained(self._unexplained)
             self._unexplained = 0
+
+    def _in_matching_order(self, event: Sequence[Row]) -> Sequence[Row]:
+        """The rows in an order in which price-time matching can explain their fills.
+
+        An event may list its fills in any order, and may cancel an order ahead of them only afterwards.
+        """
+        fills = [row for row in event if row.action == "F" and row.has_order]
+        if not fills or any(row.action == "R" for row in event):
+            return event
+        if len({row.side for row in fills}) > 1:
+            # The incoming order's own fill is only the other side of an execution.
+            incoming_sides = {row.side for row in event if row.action == "T"}
+            if len(incoming_sides) == 1:
+                event = [row for row in event if row.action != "F" or row.side not in incoming_sides]
+        filled = {row.order_id for row in event if row.action == "F"}
+        changes = Counter(row.order_id for row in event if row.action in "ACM")
+
+        def is_only_change(row: Row) -> bool:
+            return row.action in "CM" and changes[row.order_id] == 1 and row.order_id in self._places
+
+        cancels = [row for row in event if is_only_change(row) and row.action == "C" and row.order_id not in filled]
+        executions = [row for row in event if is_only_change(row) and row.order_id in filled]
+        moved = {row.order_id for row in (*cancels, *executions)}
+        announcements = [row for row in event if row.action == "F" and row.order_id in moved]
+        others = [row for row in event if row.order_id not in moved]
+        return [*announcements, *cancels, *sorted(executions, key=self._priority), *others]
+
+    def _priority(self, row: Row) -> tuple[int, int]:
+        known, rank = self._places[row.order_id]
+        return rank, [*known.queues[rank]].index(row.order_id)
 
     def _take(self, row: Row) -> None:
         if row.has_order:
