@@ -45,7 +45,7 @@ CHANGES = [
     ),
 ]
 OTHERS = [
-    ("LeadershipTransfer", pb.LeadershipTransferRequest(), ("transfer", None), False),
+    ("LeadershipTransfer", pb.LeadershipTransferRequest(), ("transfer", "node2"), False),  # the only other voter
     (
         "LeadershipTransferToServer",
         pb.LeadershipTransferToServerRequest(id="node2", address="127.0.0.1:7002"),
