@@ -184,6 +184,9 @@ class Batcher(Generic[C]):
         is_due = in_flight < self._prompt_batches or self._has_waited or self._waiting_room >= self._max_room
         if not is_due or in_flight >= self._max_in_flight:
             return False
+        newest = next(reversed(self._in_flight.values()))
+        if self._is_blocked(newest.calls):
+            return False
         window = self._window
         calls = self._calls_in_flight + min(len(self._waiting), self._max_room, window.backlog_calls)
         room = self._room_in_flight + min(self._waiting_room, self._max_room)
@@ -194,8 +197,7 @@ class Batcher(Generic[C]):
         is_beyond_backlog = calls > window.backlog_calls or full_batches > FULL_BATCHES
         if is_beyond_backlog and not self._has_waited:
             return False
-        newest = next(reversed(self._in_flight.values()))
-        return room <= self._pace.max_load(self._waiting[0].timeout_s) and not self._is_blocked(newest.calls)
+        return room <= self._pace.max_load(self._waiting[0].timeout_s)
 
     def _begin_wait(self) -> None:
         if self._wait_timer is None and len(self._in_flight) < self._max_in_flight:

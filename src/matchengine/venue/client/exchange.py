@@ -140,6 +140,7 @@ class ExchangeClient(FuturesClient):
         #: Keeps calls in order.  A batch with request ids has to be sent again if the instruments have changed, so
         #: nothing follows it until its response has come.
         self._sending = asyncio.Lock()
+        self._has_had_ids = False
         self._batcher = Batcher[Caller[pb.Report]](
             self._send_batch,
             max_room=MAX_BATCHED,
@@ -195,7 +196,10 @@ class ExchangeClient(FuturesClient):
 
     def _is_blocked(self, newest: list[Caller[pb.Report]]) -> bool:
         """Whether another batch would have to wait for ``_sending``, which the ``newest`` may not have taken yet."""
-        return self._sending.locked() or any(type(each) is CallerWithId and not each.future.done() for each in newest)
+        if self._sending.locked():
+            return True
+        # This runs for every order while the window is full, so a client without ids is spared the search.
+        return self._has_had_ids and any(type(each) is CallerWithId and not each.future.done() for each in newest)
 
     async def _send_batch(self, callers: list[Caller[pb.Report]]) -> tuple[()]:
         """Send the callers in order; neighbours share a batch if they all have a request id, or none has."""
@@ -332,6 +336,7 @@ class ExchangeClient(FuturesClient):
         self, commands: Sequence[pb.Command], window: Window | None, request_id: str
     ) -> list[pb.Report]:
         self.session.begin_call()
+        self._has_had_ids = True
         caller = CallerWithId(commands, window, self.timeout_s, request_id, self.channels.identity())
         self._batcher.add(caller)
         try:
