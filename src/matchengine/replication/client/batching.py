@@ -150,9 +150,11 @@ class Batcher(Generic[C]):
 
         Cancel its future to give up: a call that has not been sent yet is dropped.
         """
+        # If a full batch has to wait already, a further call changes nothing: a response or the timer sends it.
+        is_held_up = self._waiting_room >= self._max_room and bool(self._in_flight)
         self._waiting.append(call)
         self._waiting_room += call.room
-        if not self._is_sending_soon:
+        if not (self._is_sending_soon or is_held_up):
             self._send_soon()
         if call.deadline_s < self._timer_s:
             self._set_timer(call.deadline_s)
