@@ -1,6 +1,6 @@
 """Compiles every ``.pyx`` file with Cython, and the program of the engine ``hashicorp``.
 
-The modules use only the limited API of Python 3.11, so one wheel serves its Python and all newer ones.
+The modules serve only the version of Python that builds them, because the limited API would slow down every call.
 
 Without a compiler that can build them, the build continues, and plain Python runs in their place, which is slower.
 ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the build, and
@@ -36,8 +36,6 @@ USER_FLAGS = shlex.split(os.environ.get("CFLAGS", ""))
 FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *USER_FLAGS]
 #: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
 DIRECTIVES = {"language_level": 3, "cdivision": True}
-#: Python 3.11.
-LIMITED_API = "0x030B0000"
 #: None is the compiler that built Python.  On Windows that is MSVC, which cannot compile the kernel.
 COMPILER = "mingw32" if IS_WINDOWS else None
 #: What the modules need: Python's headers and objects, and the extensions to C of gcc and clang on 64-bit machines.
@@ -72,21 +70,14 @@ def extensions() -> list[Extension]:
 def extension(name: str, source: Path, *, is_optional: bool) -> Extension:
     """One module, with the options of its compiler and its linker."""
     module = Extension(
-        name,
-        [str(source)],
-        include_dirs=[str(source.parent)],
-        define_macros=[("Py_LIMITED_API", LIMITED_API)],
-        extra_compile_args=FLAGS,
-        py_limited_api=True,
-        optional=is_optional,
+        name, [str(source)], include_dirs=[str(source.parent)], extra_compile_args=FLAGS, optional=is_optional
     )
     if IS_WINDOWS:
         # The headers of Python 3.11 define this for MSVC only.
         module.define_macros.append(("MS_WIN64", None))
         # With Microsoft's layout of structs, old versions of gcc pad the packed records of snapshots and reports.
         module.extra_compile_args = ["-mno-ms-bitfields", *FLAGS]
-        # Otherwise MinGW links to the DLL of one version of Python, and to DLLs of its own that users do not have.
-        module.libraries.append("python3")
+        # Otherwise MinGW links to DLLs of its own, which users do not have.
         module.extra_link_args.append("-static")
     return module
 
@@ -207,9 +198,6 @@ def wants_engine() -> bool:
 #: Both are known before the build, because the wheel's tag and licence depend on them.
 MODULES = extensions()
 HAS_ENGINE = wants_engine() and has_go()
-#: The oldest Python that may install the wheel is the one that builds it: newer headers and file names do not always
-#: suit older versions.
-WHEEL_OPTIONS = {"py_limited_api": f"cp3{sys.version_info.minor}"} if MODULES else {}
 
 
 class BuildPackage(build_py):
@@ -253,5 +241,5 @@ with tempfile.TemporaryDirectory(prefix="matchengine-build-") as scratch:
         cmdclass={"build_ext": BuildModules, "build_py": BuildPackage},
         # A temporary directory, so that no files of earlier builds get into the wheel.  The path of an object file
         # contains build_temp twice, and Windows allows only 260 characters.
-        options={"build": {"build_base": scratch, "build_temp": scratch}, "bdist_wheel": WHEEL_OPTIONS},
+        options={"build": {"build_base": scratch, "build_temp": scratch}},
     )

@@ -8,6 +8,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tarfile
 import tomllib
 import zipfile
@@ -99,7 +100,7 @@ PHRASES = {
 @pytest.mark.nightly
 def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_module(tmp_path, go_programs):
     wheel = build_wheel(tmp_path, "copy")
-    assert f"-cp3{sys.version_info.minor}-abi3-" in wheel.name
+    assert f"-cp3{sys.version_info.minor}-cp3{sys.version_info.minor}" in wheel.name
     assert not wheel.name.endswith("-any.whl")
     with zipfile.ZipFile(wheel) as packed:
         declared = licences_of(packed)
@@ -148,12 +149,13 @@ def test_a_build_that_has_to_compile_fails_without_a_compiler(tmp_path):
     assert "no-such-compiler" in built.stderr
 
 
-def test_a_module_is_compiled_for_the_limited_api(tmp_path):
-    source = 'cdef extern from "Python.h":\n    int Py_LIMITED_API\nprint(hex(Py_LIMITED_API))\n'
+def test_a_module_is_compiled_for_the_full_api_of_one_python(tmp_path):
+    source = "cdef extern from *:\n    bint CYTHON_COMPILING_IN_CPYTHON\nprint(CYTHON_COMPILING_IN_CPYTHON)\n"
     built = build_small_module(tmp_path, source, MATCHENGINE_COMPILE="1", CFLAGS="-O0")
     assert built.returncode == 0, built.stderr
     printed = subprocess.check_output([sys.executable, "-c", "import small.module"], cwd=tmp_path / "src", text=True)
-    assert printed == "0x30b0000\n"
+    assert printed == "True\n"
+    assert (tmp_path / "src" / "small" / f"module{sysconfig.get_config_var('EXT_SUFFIX')}").exists()
 
 
 def test_every_command_is_installed():

@@ -117,7 +117,7 @@ def try_package(package: Path) -> str:
         pip = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", commands / "python")
         run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", package.resolve())
         version = run(commands / "matchengine", "--version").strip()
-        is_compiled = "-abi3-" in package.name
+        is_compiled = "-cp3" in package.name
         kernel = "compiled" if is_compiled else "plain Python"
         assert f"(kernel: {kernel}" in version, f"{package.name}: the kernel of {version} is not {kernel}"
         run(commands / "python", "-c", PROGRAM)
