@@ -40,8 +40,30 @@ class Ours:
                 volume += trade.quantity
         return int(volume)
 
+    @staticmethod
+    def as_strings(side, lots, ticks):
+        return "buy" if side == BUY else "sell", lots, f"{ticks / _TICKS_PER_UNIT:.2f}"
+
+    def trade_with_clock(self, orders):
+        advance_to = self.book.advance_to
+        limit = self.book.limit
+        volume = 0
+        for now, (side, quantity, price) in enumerate(orders):
+            advance_to(now)
+            for trade in limit(side, quantity, price).trades:
+                _ = trade.price
+                volume += trade.quantity
+        return int(volume)
+
     def rest(self, orders):
         return [self.book.limit(*order) for order in orders]
+
+    def status(self, orders):
+        find = self.book.order
+        remaining = 0
+        for order in orders:
+            remaining += find(order).remaining
+        return int(remaining)
 
     def cancel(self, orders):
         cancel = self.book.cancel
@@ -74,6 +96,12 @@ class Ours:
             bid = book.best_bid
             ask = book.best_ask
         return _ticks(bid), _ticks(ask)
+
+    def last_price(self, calls):
+        book = self.book
+        for _ in range(calls):
+            price = book.last_price
+        return _ticks(price)
 
     def depth(self, calls):
         book = self.book
@@ -124,8 +152,19 @@ class NanoBook:
                 volume += trade.quantity
         return volume
 
+    # It takes no price as a string and has no clock, so it gets its usual orders.
+    as_strings = convert
+    trade_with_clock = trade
+
     def rest(self, orders):
         return [self.book.submit_limit(side, price, quantity).order_id for side, quantity, price in orders]
+
+    def status(self, order_ids):
+        find = self.book.get_order
+        remaining = 0
+        for order_id in order_ids:
+            remaining += find(order_id).remaining_quantity
+        return remaining
 
     cancel = Ours.cancel
 
@@ -155,6 +194,12 @@ class NanoBook:
         for _ in range(calls):
             bid, ask = book.best_bid_ask()
         return bid, ask
+
+    def last_price(self, calls):
+        book = self.book
+        for _ in range(calls):
+            price = book.last_trade_price()
+        return price
 
     def depth(self, calls):
         book = self.book

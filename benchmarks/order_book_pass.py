@@ -98,24 +98,31 @@ def resident_bytes():
 
 def calls(kind, size):
     """The best of a few passes, because each is so short that one slow moment of the computer can double it."""
-    passes = [dict(_pass_of_calls(kind, size)) for _ in range(_PASSES)]
-    for row in passes[0]:
-        yield row, min(rows[row] for rows in passes)
+    # The replays load NumPy.  They come last, so that the single calls are timed as in a program without it.
+    for one_pass in (_single_calls, _replays, _first_book):
+        passes = [dict(one_pass(kind, size)) for _ in range(_PASSES)]
+        for row in passes[0]:
+            yield row, min(rows[row] for rows in passes)
 
 
-def _pass_of_calls(kind, size):
+def _single_calls(kind, size):
     plain = converted(kind, crossing_orders(size // 20))
-    yield "an order, µs", timed(len(plain), kind().trade, plain)
+    book = kind()
+    yield "an order, µs", timed(len(plain), book.trade, plain)
     varied = converted(kind, varied_orders(size // 50))
     yield "an order with varied values, µs", timed(len(varied), kind().trade, varied)
+    if hasattr(kind, "as_strings"):
+        strings = [kind.as_strings(*order) for order in crossing_orders(len(plain))]
+        yield "an order with strings, µs", timed(len(strings), kind().trade, strings)
+    if hasattr(kind, "trade_with_clock"):
+        yield "an order after `advance_to`, µs", timed(len(plain), kind().trade_with_clock, plain)
     messages = [(action, name, *kind.convert(*order)) for action, name, order in mixed_messages(size // 10)]
     yield "a message of the mix, µs", timed(len(messages), kind().mix, messages)
+    with_texts = [(action, f"ORD-{name}", *order) for action, name, *order in messages]
+    yield "a message of the mix with text ids, µs", timed(len(with_texts), kind().mix, with_texts)
+    if hasattr(kind, "last_price"):
+        yield "the last price, µs", timed(size // 20, book.last_price, size // 20)
     yield from _with_resting_orders(kind, size)
-    if hasattr(kind, "replay"):
-        table = kind().as_table(varied)
-        yield "a row of a replay, µs", timed(len(varied), kind().replay, table)
-        yield f"a row of a replay with {LEVELS} levels, µs", timed(len(varied), kind().replay_with_levels, table)
-    yield "the import and the first book, ms", (_first_book_ms(kind), None)
 
 
 def _with_resting_orders(kind, size):
@@ -128,15 +135,26 @@ def _with_resting_orders(kind, size):
     cancelled = orders[:-LEVELS]
     cancel_us, _ = timed(len(cancelled), book.cancel, cancelled)
     yield "a cancel, µs", (cancel_us, book.depth(1))
+    if hasattr(kind, "status"):
+        yield "an order's status, µs", timed(len(orders), twin.status, orders)
     yield "the best bid and ask, µs", timed(size // 20, twin.best, size // 20)
     yield f"{LEVELS} levels of each side, µs", timed(size // 500, twin.depth, size // 500)
     yield f"a copy of {len(orders):,} orders, ms", (copy_us / 1e3, twin.depth(1))
 
 
-def _first_book_ms(kind):
+def _replays(kind, size):
+    if hasattr(kind, "replay"):
+        varied = converted(kind, varied_orders(size // 50))
+        table = kind().as_table(varied)
+        yield "a row of a replay, µs", timed(len(varied), kind().replay, table)
+        yield f"a row of a replay with {LEVELS} levels, µs", timed(len(varied), kind().replay_with_levels, table)
+
+
+def _first_book(kind, _size):
     """In a process that has not imported the modules of this one."""
     program = f"import time; began_s = time.thread_time(); {kind.first_book}; print(time.thread_time() - began_s)"
-    return float(subprocess.check_output([sys.executable, "-c", program])) * 1e3
+    spent_s = float(subprocess.check_output([sys.executable, "-c", program]))
+    yield "the import and the first book, ms", (spent_s * 1e3, None)
 
 
 def large_book(kind, size):

@@ -9,15 +9,16 @@ from benchmarks import flow
 from benchmarks.cluster import Plan, Rows
 from benchmarks.engines import fed
 from benchmarks.order_book_loops import BOOKS, OURS, WITH_FLOATS
+from benchmarks.peers import RATIO
 
 _PASS = ("env", "--chdir", str(flow.ROOT), sys.executable, "-m", "benchmarks.order_book_pass")
 _OUR_BOOKS = (OURS, WITH_FLOATS)
 _PEERS = [name for name in BOOKS if name not in _OUR_BOOKS]
-RATIO = "ratio to the better peer"
+RATIO_WITH_FLOATS = "ratio with floats"
 
 
 async def beside_peers(plan: Plan) -> Rows:
-    """A row for each measure, with our ratio to the better peer of the same round."""
+    """A row for each measure, with our ratios to the better peer of the same round."""
     peers = [name for name in _PEERS if find_spec(name)]
     for name in _PEERS:
         if name not in peers:
@@ -34,4 +35,5 @@ async def beside_peers(plan: Plan) -> Rows:
             raise RuntimeError(f"{row}: the books have done different work: {works}")
         if best := min((figures[name] for name in peers if name in figures), default=0):
             figures[RATIO] = figures[OURS] / best
+            figures[RATIO_WITH_FLOATS] = figures[WITH_FLOATS] / best
         yield row, figures

@@ -167,8 +167,7 @@ def peer_ratios(text: str) -> str:
     for ratio in PEER_RATIOS:
         block = _place(text, ratio.part)[1]
         ours = _figure(block, ratio.ours)
-        theirs = _figure(block, ratio.theirs)
-        speed = theirs / ours if ratio.is_time else ours / theirs
+        speed = ours / _figure(block, ratio.theirs) if ratio.theirs else 1 / ours
         lines.append([ratio.load, ratio.peer, rounded(speed)])
     return _markdown(lines)
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+#: The column of the part "order_book" with our time divided by the peer's time in the same round.
+RATIO = "ratio to the better peer"
+
 
 @dataclass(frozen=True)
 class Cell:
@@ -21,19 +24,17 @@ class PeerRatio:
     peer: str
     part: str
     ours: Cell
-    theirs: Cell
-    #: A time is better when it is lower, unlike a rate.
-    is_time: bool = False
+    #: None if ``ours`` is no rate, but already our time divided by the peer's.
+    theirs: Cell | None
 
 
-def _order_book(call: str, *, detail: str = "") -> PeerRatio:
+def _order_book(call: str, *, words: str = "") -> PeerRatio:
     return PeerRatio(
-        load=f"`OrderBook`, {call}{detail}",
+        load=f"`OrderBook`, {words or call}",
         peer="nanobook (Rust)",
         part="order_book",
-        ours=Cell(f"{call}, µs", "matchengine"),
-        theirs=Cell(f"{call}, µs", "nanobook"),
-        is_time=True,
+        ours=Cell(f"{call}, µs", RATIO),
+        theirs=None,
     )
 
 
@@ -72,7 +73,7 @@ PEER_RATIOS = (
     _order_book("an order"),
     _order_book("an order with varied values"),
     _order_book("a cancel"),
-    _order_book("a message of the mix", detail=" of orders, cancels and amendments"),
+    _order_book("a message of the mix", words="a mixed order flow"),
     _order_book("a row of a replay"),
     PeerRatio(
         load="the engine alone, in batches",

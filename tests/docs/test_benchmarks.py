@@ -24,7 +24,7 @@ from benchmarks import (
     releases,
     word_tracker,
 )
-from benchmarks.peers import PEER_RATIOS, Cell
+from benchmarks.peers import PEER_RATIOS, RATIO, Cell
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
 from matchengine import BusyError, NotSentError, UnknownOutcomeError
@@ -198,7 +198,7 @@ async def test_an_overloaded_caller_repeats_its_id_and_counts_only_what_may_have
 async def order_book_rows(monkeypatch, *, installed, volume_of_nanobook=7):
     async def fed(command, _batches):
         *_, book, _measure, _size = command
-        results = {"nanobook": [2, volume_of_nanobook], "lightmatchingengine": [8, 7]}
+        results = {"nanobook": [2, volume_of_nanobook], "lightmatchingengine": [8, 7], order_books.WITH_FLOATS: [3, 7]}
         return {"an order, µs": results.get(book, [4, 7])}
 
     monkeypatch.setattr(order_books, "fed", fed)
@@ -208,9 +208,10 @@ async def order_book_rows(monkeypatch, *, installed, volume_of_nanobook=7):
 
 async def test_the_order_book_is_compared_with_the_better_peer_and_names_a_missing_one(monkeypatch):
     rows = await order_book_rows(monkeypatch, installed=["nanobook", "lightmatchingengine"])
-    assert rows["an order, µs"][order_books.RATIO] == 2
+    assert rows["an order, µs"][RATIO] == 2
+    assert rows["an order, µs"][order_books.RATIO_WITH_FLOATS] == 1.5
     rows = await order_book_rows(monkeypatch, installed=["lightmatchingengine"])
-    assert rows["an order, µs"][order_books.RATIO] == 0.5
+    assert rows["an order, µs"][RATIO] == 0.5
     assert rows["nanobook"].startswith("needs")
 
 
@@ -326,7 +327,7 @@ def earlier(tmp_path, monkeypatch):
     headline_rows = dict(pages.HEADLINES.values())
 
     def made_up(part):
-        cells = [cell for ratio in PEER_RATIOS if ratio.part == part for cell in (ratio.ours, ratio.theirs)]
+        cells = [cell for ratio in PEER_RATIOS if ratio.part == part for cell in (ratio.ours, ratio.theirs) if cell]
         if part == "distance":
             cells += [Cell(pages.DISTANT_ROW, column) for column in pages.DISTANT_COLUMNS]
         columns = ["made up/s", *(cell.column for cell in cells)]
@@ -526,8 +527,13 @@ def test_the_readme_has_the_ratios_of_the_figures_on_the_pages(changed, tmp_path
 
 
 def test_a_ratio_to_a_peer_is_below_1_where_we_are_slower(changed, tmp_path):
-    times = {ratio.ours.row: [{"matchengine": 4, "nanobook": 8}] for ratio in PEER_RATIOS if ratio.is_time}
-    times["a cancel, µs"] = [{"matchengine": 4, "nanobook": 1}]
+    """The order book's is the median of the rounds' own ratios.  For the cancel, the ratio of the medians is 0.5."""
+
+    def rounds(*pairs):
+        return [{"matchengine": ours, "nanobook": theirs, RATIO: ours / theirs} for ours, theirs in pairs]
+
+    times = {ratio.ours.row: rounds((4, 8)) for ratio in PEER_RATIOS if ratio.part == "order_book"}
+    times["a cancel, µs"] = rounds((4, 1), (8, 2), (3, 3))
     rates = [{"orders/s": ours, "etcd, puts/s": 2000} for ours in (900, 1500, 4000)]
     order_book = pages.table(times)
     pages.rewrite(tmp_path, {"order_book": order_book, "etcd": pages.table({"1 client": rates, "64 clients": rates})})
