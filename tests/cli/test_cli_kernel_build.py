@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from importlib.machinery import EXTENSION_SUFFIXES
 
 import pytest
 
@@ -11,6 +12,8 @@ from matchengine.cli import kernel_build
 from matchengine.cli.main import main
 from matchengine.errors import MatchEngineError
 
+SUFFIX = EXTENSION_SUFFIXES[0]
+
 
 @pytest.fixture
 def checkout(tmp_path, monkeypatch):
@@ -18,7 +21,7 @@ def checkout(tmp_path, monkeypatch):
     monkeypatch.setattr(kernel_build, "_SETUP", tmp_path / "setup.py")
     (tmp_path / "setup.py").touch()
     (directory := tmp_path / "src" / "kernel").mkdir(parents=True)
-    for name, time in (("kernel.pyx", 100), ("orders.pxd", 100), ("kernel.abi3.so", 200), ("kernel.pyi", 300)):
+    for name, time in (("kernel.pyx", 100), ("orders.pxd", 100), (f"kernel{SUFFIX}", 200), ("kernel.pyi", 300)):
         (directory / name).touch()
         os.utime(directory / name, (time, time))
     return directory
@@ -42,9 +45,20 @@ def test_a_source_that_is_newer_is_noticed_and_its_commands_refused(checkout, ca
 def test_a_source_counts_only_if_it_is_compiled(checkout):
     (checkout / "loops.pyx").touch()
     assert not kernel_build.is_stale()
-    (checkout / "loops.abi3.so").touch()
-    os.utime(checkout / "loops.abi3.so", (400, 400))
+    (checkout / f"loops{SUFFIX}").touch()
+    os.utime(checkout / f"loops{SUFFIX}", (400, 400))
     assert kernel_build.is_stale()
+
+
+@pytest.mark.parametrize(
+    ("name", "is_importable"), [("kernel.cpython-310-x86_64-linux-gnu.so", False), ("kernel.abi3.so", True)]
+)
+def test_only_the_module_that_this_python_imports_counts(checkout, name, is_importable):
+    (checkout / name).touch()
+    os.utime(checkout / name, (50, 50))
+    assert not kernel_build.is_stale()
+    (checkout / f"kernel{SUFFIX}").unlink()
+    assert kernel_build.is_stale() == is_importable
 
 
 def test_an_installed_package_is_never_stale(checkout):

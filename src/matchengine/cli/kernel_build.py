@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 from matchengine.cli.exits import complain
@@ -21,12 +22,18 @@ def describe() -> str:
     return "compiled" if IS_COMPILED else "plain Python, which is slow"
 
 
+def _module_of(source: Path) -> Path | None:
+    """The compiled module that this Python imports.  Those of other versions may lie beside it."""
+    candidates = (source.with_suffix(suffix) for suffix in EXTENSION_SUFFIXES)
+    return next(filter(Path.exists, candidates), None)
+
+
 def is_stale() -> bool:
     """Whether a compiled module in this checkout is older than its source, or than a ``.pxd`` file beside that."""
     return _SETUP.exists() and any(
         file.stat().st_mtime > module.stat().st_mtime
         for source in (_SETUP.parent / "src").rglob("*.pyx")
-        for module in source.parent.glob(f"{source.stem}.*so")
+        if (module := _module_of(source))
         for file in (source, *source.parent.glob("*.pxd"))
     )
 
