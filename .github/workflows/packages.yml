@@ -25,7 +25,7 @@ jobs:
             exit 1
           fi
 
-  # pyproject.toml has the settings of cibuildwheel. The Windows runner comes with MinGW's gcc.
+  # cibuildwheel builds a wheel for each Python that pyproject.toml names. The Windows runner comes with MinGW's gcc.
   compiled:
     needs: version
     strategy:
@@ -33,7 +33,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel, windows-2025]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 40
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
@@ -49,7 +49,7 @@ jobs:
       - run: python -m cibuildwheel --output-dir dist
       - uses: actions/upload-artifact@v5
         with:
-          name: wheel-${{ matrix.runner }}
+          name: wheels-${{ matrix.runner }}
           path: dist/*
           if-no-files-found: error
 

@@ -75,7 +75,8 @@ def test_the_functions_that_differ_most_come_first_also_if_one_version_lacks_the
 
 
 def test_a_function_is_counted_without_its_callees():
-    lines = ["events: Ir", "ob=/src/kernel.abi3.so", "fn=__pyx_f_11matchengine_8exchange_6kernel_8commands_run", "0 70"]
+    lines = ["events: Ir", "ob=/src/kernel.cpython-311-x86_64-linux-gnu.so"]
+    lines += ["fn=__pyx_f_11matchengine_8exchange_6kernel_8commands_run", "0 70"]
     lines += ["cob=/lib/libc.so.6", "cfn=memcpy", "calls=2 0", "0 1000", "0 5"]
     lines += ["ob=/lib/libc.so.6", "fn=memcpy", "0 1000", "fn=0x0000000000012340", "0 3", "totals: 1078"]
     profile = callgrind.read_profile("\n".join(lines))

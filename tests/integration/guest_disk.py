@@ -54,18 +54,17 @@ def without(block, *words):
 
 
 def copy_checkout(root):
-    """Copy the files of the work tree, with its compiled modules."""
+    """Copy the files of the work tree."""
     listed = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True)
-    compiled = [path.relative_to(ROOT) for path in ROOT.glob("src/**/*.so")]
     (root / CHECKOUT).mkdir()
-    subprocess.run(["cp", "-a", "--parents", *listed.splitlines(), *compiled, root / CHECKOUT], cwd=ROOT, check=True)
+    subprocess.run(["cp", "-a", "--parents", *listed.splitlines(), root / CHECKOUT], cwd=ROOT, check=True)
 
 
 def install_program(root):
     """Run ``make install`` with this machine's tools and network, into the guest's /opt.  pip writes the bytecode."""
     block = block_with("make install").changed(VERSION | {"web,postgres,kafka,data": "web"})
     prefix, make, *_ = block.text.splitlines()
-    variables = {"PATH": PATH, "PYTHON": "/usr/bin/python3", "PYTHONPATH": "", "MATCHENGINE_COMPILE": "copy"}
+    variables = {"PATH": PATH, "PYTHON": "/usr/bin/python3", "PYTHONPATH": "", "MATCHENGINE_COMPILE": "1"}
     command = ["unshare", "--mount", "bash", "-euc", f"mount --bind {root}/opt /opt\n{prefix}\n{make}"]
     subprocess.run(command, cwd=root / CHECKOUT, env=os.environ | variables, umask=0o022, check=True)
 

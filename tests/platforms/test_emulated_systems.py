@@ -129,7 +129,7 @@ def windows_python(tmp_path_factory):
         headers=WINDOWS_PYTHON / "include",
         # What setup.py adds when it runs on Windows.
         flags=["-DMS_WIN64", "-mno-ms-bitfields"],
-        link_with=["-static", WINDOWS_PYTHON / "python3.dll"],
+        link_with=["-static", WINDOWS_PYTHON / "python313.dll"],
         suffix=".pyd",
     )
     return python

@@ -29,7 +29,6 @@ cdef packed struct Mark:
 
 
 cdef inline uint8_t* start_of(bytes data) noexcept:
-    """With the limited API this is a call into Python, so loops make it once, before they begin."""
     return <uint8_t*> PyBytes_AsString(data)
 
 
