@@ -14,7 +14,7 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  Debian's programs, unpacked and not started; etcd is for make bench
   kubernetes, compose
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
-  pythons        Python 3.12 to 3.15 with the package's dependencies, from conda-forge; needs micromamba
+  pythons        Python 3.11 to 3.15 with the package's dependencies, from conda-forge; needs micromamba
   bot-pythons    Python 3.9 and 3.15 with the libraries that bots use, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
                  a trading program in an environment of its own; the last two need micromamba for Python 3.12
@@ -87,9 +87,14 @@ from_conda_forge() {
 
 install_pythons() {
     local version
-    for version in 3.12 3.13 3.14 3.15; do
+    for version in 3.11 3.12 3.13 3.14 3.15; do
         from_conda_forge "pythons/$version" "python=$version"
         .venv/bin/uv pip install --quiet --python "build/pythons/$version/bin/python" -c constraints.txt -r pyproject.toml
+    done
+    # These two also compile the modules, and run the order book's tests.
+    for version in 3.11 3.15; do
+        .venv/bin/uv pip install --quiet --python "build/pythons/$version/bin/python" -c constraints.txt \
+            -r pyproject.toml --extra web anyio cython hypothesis mypy numpy pyarrow pytest pytest-timeout setuptools
     done
     touch build/pythons/.installed
 }

@@ -45,7 +45,7 @@ PARTS = {
     "deployment": Part("integration export", WAITING, tools="go java nginx kubernetes"),
     "chaos": Part("tools/chaos", ALONE, tools="go java", targets="chaos"),
     "network": Part("network", ALONE, tools="go dnsmasq"),
-    "package": Part("docs house", COMPUTING, tools="go java prometheus valgrind", targets="lowest"),
+    "package": Part("docs house", COMPUTING, tools="go java prometheus pythons valgrind", targets="lowest"),
     "library": Part(".", COMPUTING, tools="go"),
 }
 

@@ -1,4 +1,4 @@
-"""The compiled kernel under the sanitizers for addresses and undefined behaviour."""
+"""The compiled kernel and order book under the sanitizers for addresses and undefined behaviour."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ import pytest
 from implementations import needs_kernel
 from sanitized import digest_of, fixed_digest
 
+from compiled_copies import check_book, compile_copy
+
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
 #: The code for processors without AVX2 runs in no other test, and has to give the results of the usual build.
 WITHOUT_AVX2 = "'-D__builtin_cpu_supports(feature)=0'"
-KERNEL = Path("src/matchengine/exchange/kernel")
 
 
 def _libraries():
@@ -30,31 +30,27 @@ def _libraries():
     return paths if all(map(os.path.isabs, paths)) else None
 
 
-@pytest.fixture
-def sanitized_environment(tmp_path):
-    """The variables for a Python whose kernel is compiled with the sanitizers."""
-    libraries = _libraries()
-    if libraries is None:
+@pytest.fixture(scope="module")
+def sanitized_copy(tmp_path_factory):
+    """A checkout whose modules are compiled with the sanitizers."""
+    if _libraries() is None:
         pytest.skip("gcc's libasan is not installed")
-    for name in ("setup.py", "pyproject.toml", "README.md", "LICENSE"):
-        shutil.copy(ROOT / name, tmp_path)
-    shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns("*.so", "__pycache__", "*.egg-info"))
-    for source in tmp_path.rglob("*.pyx"):
-        if source.parent != tmp_path / KERNEL:
-            source.unlink()
+    directory = tmp_path_factory.mktemp("sanitized")
     # No optimization, because compiling takes longer than the test.
-    flags = {"CFLAGS": f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined {WITHOUT_AVX2}", "LDFLAGS": SANITIZERS}
-    subprocess.run(
-        [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
-        cwd=tmp_path,
-        env=os.environ | flags | {"MATCHENGINE_COMPILE": "1"},
-        check=True,
-    )
-    (module,) = (tmp_path / KERNEL).glob("*.so")
-    assert b"__asan_report_load" in module.read_bytes()
+    flags = f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined {WITHOUT_AVX2}"
+    compile_copy(directory, sys.executable, CFLAGS=flags, LDFLAGS=SANITIZERS)
+    for source in directory.glob("src/**/*.pyx"):
+        (module,) = source.parent.glob(f"{source.stem}.*.so")
+        assert b"__asan_report_load" in module.read_bytes()
+    return directory
+
+
+@pytest.fixture
+def sanitized_environment(sanitized_copy):
+    """The variables for a Python that uses those modules."""
     return os.environ | {
-        "PYTHONPATH": str(tmp_path / "src"),
-        "LD_PRELOAD": " ".join(libraries),
+        "PYTHONPATH": str(sanitized_copy / "src"),
+        "LD_PRELOAD": " ".join(_libraries()),
         # Every allocation gets its own borders; the interpreter frees little at its end.
         "PYTHONMALLOC": "malloc",
         "ASAN_OPTIONS": "detect_leaks=0",
@@ -74,3 +70,9 @@ def test_the_compiled_kernel_keeps_to_its_memory(sanitized_environment, search, 
             print(seed, file=sanitized.stdin, flush=True)
             assert digest_of(seed) == sanitized.stdout.readline().strip()
     assert (sanitized.returncode, capfd.readouterr().err) == (0, "")
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(1500)
+def test_the_compiled_book_keeps_to_its_memory(sanitized_copy, sanitized_environment):
+    check_book(sanitized_copy, sys.executable, sanitized_environment)
