@@ -27,11 +27,13 @@ from exchange_tools import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from implementations import ReferenceEngine, every_build, in_steps, limited_work, needs_kernel
+from money_tools import ACME, BUYER, FEES, SELLER, USD, Venue
 
 from matchengine.exchange import types
 from matchengine.exchange.layout import ANSWER_HEADER, COMMAND, REPORT
 from matchengine.exchange.levels import KERNEL_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.money_codec import AssetNaming
 from matchengine.exchange.types import MAX_INT64, CommandType, Reason, TimeInForce
 
 
@@ -162,6 +164,53 @@ def test_what_comes_and_goes_leaves_no_room_taken():
     engine.check()
     assert (engine.totals()[0], engine.depth(1, 9)) == (2, ([(1, 5, 1)], [(10**6, 5, 1)]))
     assert sizes[0] == sizes[-1]
+
+
+@needs_kernel
+def test_an_engine_starts_with_small_tables():
+    tracemalloc.start()
+    try:
+        engine = listed(MatchingEngine())
+        sizes = sorted(trace.size for trace in tracemalloc.take_snapshot().traces)
+    finally:
+        tracemalloc.stop()
+    # The largest block is for reports, and takes no memory until they are written.
+    assert sum(sizes[:-1]) < 50_000
+    engine.check()
+
+
+@needs_kernel
+@pytest.mark.parametrize("other_balances", range(16))
+def test_the_unit_that_takes_the_most_rows_finds_room_however_full_the_pool_is(other_balances):
+    """One fill opens four balances: one for each side, and one for each side's fee."""
+    venue = Venue(MatchingEngine)
+    assert not venue.name(AssetNaming(1, ACME, USD, FEES, 500, is_fee_received=True))
+    venue.give(BUYER, USD, 10**7)
+    venue.give(SELLER, ACME, 10**5)
+    for account in range(100, 100 + other_balances):
+        venue.give(account, USD, 1)
+    venue.send(new(1, SELL, 10**4, 100, account=SELLER), new(1, BUY, 10**4, 100, account=BUYER))
+    assert len(venue.engine.all_balances()) == other_balances + 2 + 4
+
+
+@needs_kernel
+@pytest.mark.parametrize("orders", range(16))
+def test_a_clone_and_a_restored_engine_grow_by_themselves(orders):
+    """Each order takes rows from most pools."""
+    stops = [
+        terms(stop=name, trail=types.Trail.TICKS, end=10**9 + name)
+        + new(name, BUY, 1, 0, kind=types.OrdType.STOP, tif=TimeInForce.GTD, account=name)
+        for name in range(1, 101)
+    ]
+    engine, loaded = listed(MatchingEngine()), MatchingEngine()
+    run(engine, new(1, SELL, 1, 100), new(2, BUY, 1, 100), *stops[:orders])
+    loaded.restore(engine.snapshot())
+    engines = engine.clone(), loaded, engine
+    for each in engines:
+        each.check()
+        run(each, *stops[orders:])
+        each.check()
+    assert {(each.totals()[0], each.state_hash()) for each in engines} == {(100, engine.state_hash())}
 
 
 @needs_kernel

@@ -21,4 +21,5 @@ Words that all files use:
   and a taker with the key ``t`` meets a maker with the key ``m`` when ``t + m <= 0``.
 * A *unit* of work is one command, one fill, or one order that is looked at.  No unit allocates or fails:
   ``state.make_room`` runs between them.  So a pointer to a row is valid within a unit, and only slots outlast it.
+  A unit takes at most ``state.rows_per_unit`` rows from each pool, and so does any other code behind ``make_room``.
 """

@@ -30,9 +30,10 @@ cdef inline int fill(State* twin, const State* state) except -1:
 cdef inline int _fill_pool(Pool* twin, const Pool* pool) except -1:
     # With the same capacity, the twin's next order does not have to move all rows.
     twin.rows = <char*> resized(twin.rows, <size_t> pool.capacity * pool.width)
-    cdef char* rows = <char*> memcpy(twin.rows, pool.rows, pool_bytes(pool))
-    twin[0] = pool[0]
-    twin.rows = rows
+    cdef Pool filled = pool[0]
+    filled.rows = <char*> memcpy(twin.rows, pool.rows, pool_bytes(pool))
+    filled.needs_room = twin.needs_room
+    twin[0] = filled
     return 0
 
 

@@ -26,9 +26,9 @@ cdef inline void begin(State* state) noexcept:
 
 
 cdef inline bint run(State* state) noexcept:
-    """Do at most UNITS units of work; whether all commands up to ``state.end`` are done."""
+    """Do at most UNITS units of work, while there is room; whether all commands up to ``state.end`` are done."""
     cdef int64_t pause = max(state.work - UNITS, 0)
-    while state.work > pause:
+    while state.work > pause and not state.needs_room:
         state.work -= 1
         if state.tasks & (ACTIVATING | MATCHING) == MATCHING:
             match.go_on(state)

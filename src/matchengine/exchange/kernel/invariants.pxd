@@ -9,7 +9,7 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t
 from matchengine.exchange.kernel cimport names, reserve
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Ladder, Level, Place, find_level, level_at
-from matchengine.exchange.kernel.pool cimport Pool, row_at
+from matchengine.exchange.kernel.pool cimport Index, Pool, row_at
 from matchengine.exchange.kernel.records cimport integer_of, larger, uint128_t
 from matchengine.exchange.kernel.state cimport *
 
@@ -24,6 +24,7 @@ cdef inline int check_all(State* state) except -1:
     cdef dict holds = {}
     cdef const Balance* balance
     max_amount = integer_of(MAX_AMOUNT_UNITS) - 1
+    _check_room(state)
     for number in range(1, state.pools.instruments.used):
         _check_instrument(state, instrument_at(state, number), &found)
     _check_listed(state)
@@ -45,6 +46,27 @@ cdef inline int check_all(State* state) except -1:
     _expect("pool", "terms", "count", state.pools.terms.count, found.terms)
     _expect("pool", "groups", "count", state.pools.groups.count, found.groups)
     return 0
+
+
+cdef inline int _check_room(const State* state) except -1:
+    cdef const Pool* pool
+    cdef size_t number
+    for number in range(pool_count()):
+        pool = pool_at(state, number)
+        _expect("pool", number, "tells its own state", pool.needs_room == &state.needs_room, True)
+        _expect_within("pool", number, "used", pool.used, 1, pool.capacity if state.needs_room else pool.limit)
+        _expect_within("pool", number, "limit", pool.limit, 1, pool.capacity - rows_per_unit(state, pool))
+    _check_index("orders_by_name", &state.orders_by_name, &state.pools.orders)
+    _check_index("orders_by_id", &state.orders_by_id, &state.pools.orders)
+    _check_index("accounts_by_number", &state.accounts_by_number, &state.pools.accounts)
+    _check_index("positions_by_owner", &state.positions_by_owner, &state.pools.positions)
+    _check_index("balances_by_owner", &state.balances_by_owner, &state.pools.balances)
+    return _check_index("texts_by_name", &state.texts_by_name, &state.pools.texts)
+
+
+cdef inline int _check_index(str name, const Index* index, const Pool* pool) except -1:
+    cdef uint32_t needed = max(pool.used, pool.limit + ROWS_PER_UNIT)
+    return _expect_within("index", name, "capacity", index.capacity, needed, pool.capacity)
 
 
 cdef inline int _check_listed(const State* state) except -1:

@@ -54,8 +54,9 @@ cdef class Kernel:
     cdef int run(self, const Command* first, size_t count, int64_t time, Reports* reports) except -1:
         cdef Output* output = &self.state.reports
         self._begin(first, count, time, 0)
-        self._step(INT64_MAX)
-        self._forget_changes()
+        if count or self.state.tasks:
+            self._step(INT64_MAX)
+            self._forget_changes()
         if self.reports:
             self.joined_reports = b"".join(chunks.take(output, self.reports))
             reports.first = <const Report*> PyBytes_AsString(self.joined_reports)
@@ -202,7 +203,7 @@ cdef class Kernel:
 
     def set_recent_trades(self, uint32_t number, trades):
         cdef Instrument* instrument = names.instrument(&self.state, number)
-        reserve_rows(&self.state.pools.trades, MAX_RECENT_TRADES)
+        reserve_rows(&self.state.pools.trades, len(trades))
         while instrument.trade_count:
             recent_trades.drop_oldest(&self.state, instrument)
         for trade_id, price, quantity in trades:

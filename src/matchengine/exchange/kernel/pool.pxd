@@ -13,6 +13,9 @@ cdef struct Pool:
     uint32_t width, capacity
     # The slots below ``used`` have been taken at some time, and ``count`` of them are now.
     uint32_t used, count, free
+    # When ``used`` passes ``limit``, the pool sets a flag of its owner.  So the owner need not look at each pool.
+    uint32_t limit
+    bint* needs_room
 
 cdef struct Link:
     uint32_t code, next
@@ -34,6 +37,8 @@ cdef extern from *:
 cdef enum:
     MAX_ROWS = 1 << 30
     CACHE_LINE = 64
+    # A pool asks for room after this many new rows at the latest, so that its indexes grow in small steps.
+    ROWS_PER_STEP = 32
     # With four buckets for a row, most searches end at an empty one, as the processor predicts.  In large tables the
     # time is that of cache misses, and memory matters more.
     MAX_SPARE_BUCKETS = 65536
@@ -66,12 +71,21 @@ cdef inline int reserve_rows(Pool* pool, uint32_t more) except -1:
     """Make room for this many further rows."""
     if pool.used + more <= pool.capacity:
         return 0
-    # With only the room that is asked for, a small pool would be copied at each new row.
-    cdef size_t capacity = pool.used + max(2 * more, pool.used)
+    if pool.used > pool.capacity:
+        raise AssertionError("kernel: more rows were taken than reserved")
+    # It doubles, because with only the room that is asked for, a pool would be copied at each new row.
+    cdef size_t capacity = 2 * <size_t> pool.used + more
     if capacity > MAX_ROWS:
         raise MemoryError
     pool.rows = <char*> resized(pool.rows, capacity * pool.width)
     pool.capacity = capacity
+    return 0
+
+
+cdef inline int keep_spare_rows(Pool* pool, uint32_t spare) except -1:
+    """Make room for this many further rows, which the pool then has until it sets ``needs_room``."""
+    reserve_rows(pool, spare)
+    pool.limit = min(pool.capacity - spare, pool.used + ROWS_PER_STEP)
     return 0
 
 
@@ -80,12 +94,12 @@ cdef inline size_t pool_bytes(const Pool* pool) noexcept nogil:
 
 
 cdef inline int copy_pool(Pool* copy, const Pool* pool) except -1:
-    """Other threads run meanwhile."""
+    """A copy that is only read.  Other threads run meanwhile."""
     cdef char* rows = <char*> resized(NULL, pool_bytes(pool))
     with nogil:
         memcpy(rows, pool.rows, pool_bytes(pool))
     copy[0] = pool[0]
-    copy.rows = rows
+    copy.rows, copy.needs_room = rows, NULL
     return 0
 
 
@@ -101,6 +115,8 @@ cdef inline uint32_t take_row(Pool* pool) noexcept:
         pool.free = (<uint32_t*> row_at(pool, slot))[0]
         return slot
     pool.used += 1
+    if pool.used > pool.limit:
+        pool.needs_room[0] = True
     return pool.used - 1
 
 
@@ -136,7 +152,8 @@ cdef inline int reserve_index(Index* index, const Pool* pool) except -1:
 cdef inline int grow_index(Index* index, const Pool* pool) except -1:
     """Follow the growth of a pool."""
     reserve_index(index, pool)
-    while index.buckets < _buckets_for(pool.used):
+    cdef size_t wanted = _buckets_for(pool.used)
+    while index.buckets < wanted:
         _split(index)
     return 0
 
@@ -196,13 +213,17 @@ cdef inline uint32_t _skip_to(const Index* index, uint32_t slot, uint32_t code) 
 
 cdef inline void _split(Index* index) noexcept:
     """Add a bucket, which takes its slots from one of the others."""
-    cdef uint32_t added = index.buckets, slot, behind
+    cdef uint32_t added = index.buckets, slot, moved = 0
     if added > index.mask:
         index.mask = 2 * index.mask + 1
-    slot = index.heads[added & index.mask >> 1]
-    index.heads[added & index.mask >> 1] = index.heads[added] = 0
-    index.buckets += 1
-    while slot:
-        behind = index.links[slot].next
-        add_to_index(index, slot, index.links[slot].code)
-        slot = behind
+    cdef uint32_t* link = &index.heads[added & index.mask >> 1]
+    while link[0]:
+        slot = link[0]
+        if index.links[slot].code & index.mask == added:
+            link[0] = index.links[slot].next
+            index.links[slot].next = moved
+            moved = slot
+        else:
+            link = &index.links[slot].next
+    index.heads[added] = moved
+    index.buckets = added + 1

@@ -5,13 +5,14 @@ from libc.stdint cimport INT64_MAX, int8_t, int32_t, int64_t, uint8_t, uint32_t,
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Fork, Ladder, Ladders, Level, Place, best_of, level_at
-from matchengine.exchange.kernel.pool cimport Index, Pool, close_index, grow_index, open_pool, reserve_rows
+from matchengine.exchange.kernel.pool cimport Index, Pool, close_index, grow_index, keep_spare_rows, open_pool
 from matchengine.exchange.kernel.records cimport *
 
 cdef enum:
-    # This many units of work may follow ``make_room``.  One takes at most this many rows of a pool, and writes at most
-    # this many reports and book updates.
-    UNITS = 32, ROWS_PER_UNIT = 4, RECORDS_PER_UNIT = 8
+    # The most rows that a unit of work takes from one pool: a fill may open a balance for each side and each fee.
+    ROWS_PER_UNIT = 4
+    # This many units may follow a look at the outputs.  One writes at most this many reports and book updates.
+    UNITS = 32, RECORDS_PER_UNIT = 8
     # To look at a group of hidden orders is less than a unit of work, but there may be hundreds.
     GROUPS_PER_UNIT = 4
     # This many commands or texts go through each pass of a prefetch together, so that their cache misses overlap.
@@ -290,6 +291,8 @@ cdef struct Output:
 
 cdef struct State:
     Pools pools
+    # While this is false, each pool and its indexes have room for the rows of one unit of work.
+    bint needs_room
     Index orders_by_name, orders_by_id, accounts_by_number, positions_by_owner, balances_by_owner, texts_by_name
     # Secret and odd, so that nobody can choose names that collide.
     uint64_t multipliers[3]
@@ -449,6 +452,11 @@ cdef inline size_t pool_count() noexcept:
     return sizeof(Pools) // sizeof(Pool)
 
 
+cdef inline uint32_t rows_per_unit(const State* state, const Pool* pool) noexcept:
+    """The most rows that a unit of work takes from a pool.  The widest rows come one at a time."""
+    return 1 if pool == &state.pools.instruments or pool == &state.pools.tick_tables else ROWS_PER_UNIT
+
+
 cdef inline void* extend(Output* output, size_t size) noexcept:
     """Room for one more record."""
     output.end += size
@@ -474,24 +482,31 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.phases, sizeof(Change))
     open_pool(&pools.sequences, sizeof(Change))
     cdef size_t at
+    for at in range(pool_count()):
+        pool_at(state, at).needs_room = &state.needs_room
     for at in range(3):
         # Steps of a generator of full period (Knuth's MMIX).
         seed = seed * 6364136223846793005ULL + 1442695040888963407ULL
         state.multipliers[at] = seed | 1
-    return make_room(state)
+    return _grow(state)
 
 
 cdef inline int make_room(State* state) except -1:
-    """Reserve the rows for the next UNITS units of work.  Rows may move."""
+    """Reserve the rows for one unit of work, or for one change between batches.  Rows may move."""
+    return _grow(state) if state.needs_room else 0
+
+
+cdef inline int _grow(State* state) except -1:
     cdef size_t number
     for number in range(pool_count()):
-        reserve_rows(pool_at(state, number), UNITS * ROWS_PER_UNIT)
+        keep_spare_rows(pool_at(state, number), rows_per_unit(state, pool_at(state, number)))
     grow_index(&state.orders_by_name, &state.pools.orders)
     grow_index(&state.orders_by_id, &state.pools.orders)
     grow_index(&state.accounts_by_number, &state.pools.accounts)
     grow_index(&state.positions_by_owner, &state.pools.positions)
     grow_index(&state.balances_by_owner, &state.pools.balances)
     grow_index(&state.texts_by_name, &state.pools.texts)
+    state.needs_room = False
     return 0
 
 
