@@ -46,7 +46,9 @@ def test_the_source_distribution_has_every_file(tmp_path):
 
 
 def build_wheel(directory, choice):
-    command = [sys.executable, "setup.py", "--quiet", "bdist_wheel", "-d", directory]
+    # Otherwise builds that run side by side overwrite each other's metadata in src.
+    own_metadata = ("egg_info", "--egg-base", directory)
+    command = [sys.executable, "setup.py", "--quiet", *own_metadata, "bdist_wheel", "-d", directory]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "MATCHENGINE_COMPILE": choice}, check=True)
     (wheel,) = directory.glob("*.whl")
     return wheel
