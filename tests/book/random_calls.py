@@ -166,7 +166,9 @@ class Caller:
     def limit(self):
         if self.chance.random() < 0.1:
             return "limit", [], {"side": self.side(), "quantity": self.quantity(), "price": self.price()}
-        return "limit", [self.side(), self.quantity(), self.price()], self.terms()
+        terms = self.terms()
+        has_price = self.chance.random() < (0.5 if "peg" in terms else 0.99)
+        return "limit", [self.side(), self.quantity(), self.price() if has_price else None], terms
 
     def market(self):
         if self.chance.random() < 0.1:
@@ -231,10 +233,17 @@ class Caller:
         terms |= self.some(0.1, time_in_force=self.time_in_force, expire_time=self.expire_time)
         terms |= self.some(0.1, post_only=self.flag, self_trade=self.self_trade, stop_price=self.price)
         terms |= self.some(0.03, display_quantity=self.quantity, min_quantity=self.quantity, partner=self.order)
-        terms |= self.some(0.03, trail=lambda: self.number(self.tick, 2))
+        terms |= self.some(0.05, trail=self.trail)
+        terms |= self.some(0.2 if terms.keys() & {"trail", "stop_price"} else 0.01, take_profit=self.flag)
+        terms |= self.some(0.3 if "trail" in terms else 0.01, activation_price=self.price, stop_price=self.price)
+        terms |= self.some(0.01, partner=self.name, amount=self.price, floating=self.flag)
         if self.chance.random() < 0.04:
             terms |= {"peg": self.chance.choice(["primary", "market", "midpoint"]), "floating": self.flag()}
+            terms |= self.some(0.5, peg_offset=lambda: self.number(self.tick, self.chance.randint(-2, 2)))
         return terms
+
+    def trail(self):
+        return self.chance.choice([self.number(self.tick, 2), "1.5%", "0%", np.str_("2%"), Text("3%")])
 
     def target(self):
         order = self.order()
@@ -289,7 +298,8 @@ class Caller:
         return self.chance.choice([None, IOC, FOK, DAY, "gtc", "gtd", "ioc", "IOC", "day", "at_the_close", np.int8(3)])
 
     def later(self):
-        return self.whole(min(self.book.time + self.chance.randint(0, 5), 2**63 - 1))
+        time = min(self.book.time + self.chance.randint(0, 5), 2**63 - 1)
+        return self.chance.choice([*[self.whole(time)] * 4, float(time), np.timedelta64(time, "ns")])
 
     def expire_time(self):
         return self.chance.choice([self.later(), self.later(), None, datetime(2030, 1, 1, tzinfo=UTC)])

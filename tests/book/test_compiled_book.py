@@ -7,22 +7,22 @@ from tests.book.random_calls import SCALES, Caller
 
 from matchengine import OrderBook
 from matchengine.book import plain_rows, row_loops
-from matchengine.book.plain_calls import PlainCalls
+from matchengine.book.core import Core
 
 OPTIONS = [{}, {"floats": True}, {"reports": True}, {"floats": True, "reports": True}]
 
 
-def calls_of(book):
-    return book._OrderBook__calls
+def core_of(book):
+    return book._OrderBook__core
 
 
 def compare(monkeypatch, seed, scale, options, calls):
-    assert type(calls_of(OrderBook())) is not PlainCalls
+    assert type(core_of(OrderBook())) is not Core
     compiled = [*Caller(seed, scale, **options).outcomes(calls)]
     with monkeypatch.context() as patch:
         patch.setattr("matchengine.exchange.matching_engine.IS_COMPILED", False)
         patch.setattr(row_loops, "fastest", plain_rows)
-        assert type(calls_of(OrderBook())) is PlainCalls
+        assert type(core_of(OrderBook())) is Core
         for ours, plain in zip(compiled, Caller(seed, scale, **options).outcomes(calls), strict=True):
             assert ours == plain, f"seed {seed}"
 

@@ -5,11 +5,14 @@ import copy
 import copyreg
 import gc
 import inspect
+import json
 import pickle
 import pydoc
 import signal
+import sys
 import threading
 import weakref
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal, localcontext
 from functools import partial
 from unittest import mock
@@ -19,26 +22,38 @@ import pytest
 
 from matchengine import BUY, SELL, OrderBook
 from matchengine.book import order_book
-from matchengine.book.plain_calls import PlainCalls
+from matchengine.book.arguments import BookTerms
+from matchengine.book.core import Core
 from matchengine.exchange.matching_engine import IS_COMPILED
 
 needs_compiler = pytest.mark.skipif(not IS_COMPILED, reason="nothing is compiled")
+#: These do much more work than an order, or only read an attribute.
+NOT_COMPILED = {"__init__", "set_rules", "replay", "depth_arrays", "copy", "tick", "lot", "time"}
 
 
 @pytest.fixture(params=["compiled", "plain"])
 def _either_calls(request, monkeypatch):
     if request.param == "plain":
-        monkeypatch.setattr(order_book, "KernelCalls", PlainCalls)
+        monkeypatch.setattr(order_book, "KernelCore", Core)
 
 
 @pytest.fixture
-def _without_plain_calls(monkeypatch):
-    for name in ("limit", "market", "cancel", "reduce", "replace", "depth", "_best_ticks"):
-        monkeypatch.setattr(PlainCalls, name, mock.Mock(side_effect=AssertionError(f"{name} is not compiled")))
+def _without_plain_calls():
+    """Fails a test in which a frame of a method of ``OrderBook`` has run, unless that method is never compiled."""
+    ran = set()
+
+    def note(frame, _event, _argument):
+        if frame.f_code.co_qualname.startswith("OrderBook."):
+            ran.add(frame.f_code.co_name)
+
+    sys.setprofile(note)
+    yield
+    sys.setprofile(None)
+    assert ran <= NOT_COMPILED
 
 
-def calls_of(book):
-    return book._OrderBook__calls
+def core_of(book):
+    return book._OrderBook__core
 
 
 # --- what is compiled ----------------------------------------------------------------------
@@ -70,6 +85,78 @@ def test_the_usual_keywords_are_compiled(reports):
     assert book.depth(5) == ([(BUY, 98, 6, 1)], [])
     book.advance_to(5)
     assert len(book) == 0
+
+
+@needs_compiler
+def test_each_public_member_is_compiled_or_is_known_not_to_be():
+    members = {name: member for name, member in vars(OrderBook).items() if not name.startswith("_")}
+    plain = {name for name, member in members.items() if type(member) in (property, type(core_of))}
+    assert plain == NOT_COMPILED - {"__init__"}
+
+
+@needs_compiler
+@pytest.mark.usefixtures("_without_plain_calls")
+@pytest.mark.parametrize("reports", [False, True])
+def test_each_term_is_compiled(reports):
+    book = OrderBook(reports=reports)
+    book.limit(SELL, 99, 101)
+    book.market(BUY, 1)
+    leg = book.limit(BUY, 5, 99)
+    all_terms = [
+        {"price": 98, "expire_time": datetime(2030, 1, 1, tzinfo=UTC), "post_only": True, "self_trade": "decrement"},
+        {"price": 98, "display_quantity": 2},
+        {"price": 101, "min_quantity": 2, "time_in_force": "ioc"},
+        {"price": 90, "stop_price": 90, "take_profit": True},
+        {"price": 110, "trail": "2%", "activation_price": 95},
+        {"price": 110, "trail": 1, "stop_price": 105},
+        {"price": 110, "stop_price": 105, "partner": leg},
+        {"peg": "primary", "peg_offset": -0.01, "floating": True},
+        {"price": 101, "quantity": None, "amount": 250.555, "time_in_force": "ioc"},
+    ]
+    assert {name for terms in all_terms for name in terms} >= {*BookTerms.__annotations__}
+    orders = [book.limit(BUY, **{"quantity": 5} | terms) for terms in all_terms]
+    assert [each.reason for each in orders if each.status == "rejected"] == []
+    assert book.replace(orders[3], stop_price=91).stop_price == book.order(orders[3]).stop_price == 91
+    assert book.cancel(orders[3]).status == "canceled"
+
+
+@needs_compiler
+@pytest.mark.usefixtures("_without_plain_calls")
+def test_the_steps_of_a_simulation_are_compiled():
+    book = OrderBook(reports=True, phase="opening-auction", continuous_at=10**9)
+    first = book.limit(BUY, 5, 100, account=1)
+    second = book.limit(BUY, 5, 100, account=2)
+    book.limit(SELL, 2, 100)
+    assert (book.phase, book.uncrossing().quantity, book.ahead(second)) == ("opening-auction", 2, 5)
+    assert book.orders_at("buy", "100") == [first, second]
+    assert book.advance_to(1.0) == ()
+    assert [each.time for each in book.advance_to(timedelta(seconds=2))] == [10**9]
+    assert (book.last_price, book.open_orders(account=2)) == (100, [second])
+    assert book.cancel_all(account=1, side=BUY) == ()
+    assert book.cancel(**json.loads('{"order_id": 2}')).status == "canceled"
+    assert [each.type for each in book.take_reports()] == [*["new"] * 3, *["trade"] * 2, *["canceled"] * 2]
+
+
+@needs_compiler
+@pytest.mark.usefixtures("_without_plain_calls")
+def test_a_subclass_reaches_the_compiled_call_through_the_class():
+    class Mine(OrderBook):
+        place = OrderBook.limit
+
+        def limit(self, *values):
+            return OrderBook.limit(self, *values)
+
+    book = Mine()
+    assert (book.place(BUY, 1, 1).order_id, book.limit(BUY, 1, 2).order_id, book.best_bid) == (1, 2, 2)
+
+
+@pytest.mark.usefixtures("_either_calls")
+def test_records_hash_like_equal_tuples():
+    book = OrderBook()
+    book.limit(SELL, 2, 1)
+    (trade,) = book.market(BUY, 1).trades
+    (level,) = book.depth().asks
+    assert (hash(trade), hash(level)) == (hash((*trade,)), hash((*level,)))
 
 
 @pytest.mark.usefixtures("_either_calls")
@@ -104,8 +191,66 @@ def test_help_and_hints_show_the_plain_source():
     assert inspect.signature(OrderBook().cancel).return_annotation == "Order[Value]"
     assert inspect.signature(OrderBook.best_bid.fget).return_annotation == "Value | None"
     assert "The lowest displayed ask price" in pydoc.render_doc(OrderBook)
-    with pytest.raises(AttributeError):
+    assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook)
+    assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook().cancel)
+    assert inspect.getsource(OrderBook.cancel).startswith("    def cancel(")
+    with pytest.raises(AttributeError, match="'best_bid' of 'OrderBook' object has no setter"):
         OrderBook().best_bid = 1
+
+
+def test_a_method_may_be_held_weakly_pickled_and_copied():
+    book = OrderBook()
+    order = book.limit(BUY, 1, 1)
+    assert pickle.loads(pickle.dumps(book.order))(order) == copy.deepcopy(book.order)(order) == order
+    assert pickle.loads(pickle.dumps(OrderBook.order)) is copy.deepcopy(OrderBook.order) is OrderBook.order
+    assert weakref.WeakMethod(book.cancel)()(order).status == "canceled"
+
+
+def test_mocks_see_functions_with_their_signatures():
+    with pytest.raises(TypeError, match="too many positional arguments"):
+        mock.create_autospec(OrderBook, instance=True).cancel(1, 2)
+    book = OrderBook()
+    with mock.patch.object(OrderBook, "limit", autospec=True, side_effect=OrderBook.limit) as spy:
+        book.limit(BUY, 1, 1)
+    spy.assert_called_once_with(book, BUY, 1, 1)
+    assert book.limit(BUY, 1, 1).order_id == 2
+
+
+def test_a_subclass_may_derive_a_property():
+    class Mine(OrderBook):
+        @OrderBook.best_ask.getter
+        def best_ask(self):
+            return "mine"
+
+        best_bid = OrderBook.best_bid.setter(lambda book, price: book.limit(BUY, 1, price))
+
+    book = Mine()
+    book.best_bid = 5
+    assert (book.best_bid, book.best_ask) == (5, "mine")
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda book: book.orders_at(price=1), "missing 1 required positional argument: 'side'"),
+        (lambda book: book.open_orders(), "missing 1 required keyword-only argument: 'account'"),
+        (lambda book: book.limit(BUY, 1, 1, 1), "takes from 2 to 4 positional arguments but 5 were given"),
+        (lambda book: book.limit(BUY, 1, 1, side=BUY), "multiple values for argument 'side'"),
+        (lambda book: book.market(BUY, 1, price=1), "price: there is no such keyword"),
+        (lambda book: book.cancel(order_id=1, post_only=True), "unexpected keyword argument 'post_only'"),
+        (lambda book: book.limit(BUY, 1, 1, account=None), "account: None is NoneType"),
+        (lambda _: OrderBook.depth(), "missing 1 required positional argument: 'self'"),
+    ],
+)
+def test_arguments_that_do_not_fit_get_the_errors_of_python(call, message):
+    with pytest.raises(TypeError, match=message):
+        call(OrderBook())
+
+
+@pytest.mark.parametrize("use", [OrderBook.depth, OrderBook.best_bid.__get__])
+def test_another_object_is_not_taken_for_a_book(use):
+    with pytest.raises(AttributeError):
+        use(object())
 
 
 @pytest.mark.usefixtures("_either_calls")
@@ -157,7 +302,7 @@ def test_a_book_is_freed_without_the_collector(request):
     request.addfinalizer(gc.enable)
     book = OrderBook(reports=True)
     book.limit(BUY, 1, 1)
-    references = [weakref.ref(book), weakref.ref(calls_of(book).engine)]
+    references = [weakref.ref(book), weakref.ref(core_of(book).engine)]
     del book
     assert [each() for each in references] == [None, None]
 
@@ -170,7 +315,7 @@ def test_a_book_is_freed_without_the_collector(request):
 def test_a_call_waits_for_the_lock(use):
     book = OrderBook()
     threads = [threading.Thread(target=use, args=[book], daemon=True) for _ in range(2)]
-    with calls_of(book).lock:
+    with core_of(book).lock:
         for thread in threads:
             thread.start()
             thread.join(0.01)
@@ -185,7 +330,7 @@ def test_a_call_waits_for_the_lock(use):
 @pytest.mark.parametrize("is_released_first", [False, True])
 def test_an_interrupted_wait_leaves_the_lock_usable(is_released_first, request):
     book = OrderBook()
-    lock = calls_of(book).lock
+    lock = core_of(book).lock
 
     def interrupt(*_):
         if is_released_first:
@@ -213,7 +358,7 @@ def test_a_copy_needs_no_snapshot_and_outlives_its_book(duplicate):
         book.limit(BUY, 1, 1 + number % 50, account=number % 9, cl_ord_id=f"x{number}")
     book.market(SELL, 3, trail=2)
     stored = pickle.dumps(book)
-    with mock.patch.object(type(calls_of(book).engine), "snapshot", side_effect=AssertionError):
+    with mock.patch.object(type(core_of(book).engine), "snapshot", side_effect=AssertionError):
         twin = duplicate(book)
     book.market(SELL, 600)
     del book
@@ -221,7 +366,7 @@ def test_a_copy_needs_no_snapshot_and_outlives_its_book(duplicate):
     for each in (twin, restored):
         for number in range(600):
             each.limit(SELL, 1, 30 + number % 50, cl_ord_id=f"y{number}")
-    calls_of(twin).engine.check()
+    core_of(twin).engine.check()
     assert twin.take_reports() == restored.take_reports()
     assert twin.__getstate__() == restored.__getstate__()
 

@@ -45,12 +45,12 @@ CALLS = {
 NAMES = sorted({name for name in dir(OrderBook) if not name.startswith("_")} | set(CALLS))
 
 
-def calls_of(book):
-    return book._OrderBook__calls
+def core_of(book):
+    return book._OrderBook__core
 
 
 def is_silent(book):
-    return calls_of(book).reporter is None
+    return core_of(book).reporter is None
 
 
 def busy_book(reports):
@@ -94,12 +94,12 @@ def is_interrupted(call, book, moment):
 
 def state_of(book):
     """Everything that an interrupt could leave half changed.  A lock that is still held makes the test time out."""
-    calls = calls_of(book)
-    return pickle.dumps(book), book.time, calls.reporter and frozenset(calls.reporter._trailing)
+    core = core_of(book)
+    return pickle.dumps(book), book.time, core.reporter and frozenset(core.reporter.trailing)
 
 
 def check_sound(book):
-    engine = calls_of(book).engine
+    engine = core_of(book).engine
     engine.check()
     assert book.time == engine.time
     outcomes = []

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from matchengine import BUY, SELL, OrderBook
-from matchengine.book import order_book, plain_calls
+from matchengine.book import core, order_book
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import A_DAY
 
@@ -108,13 +108,13 @@ def test_a_jump_of_decades_skips_the_idle_days_but_no_expiry(monkeypatch):
     book.limit(SELL, 1, 11, expire_time=expire_time)
     book.take_reports()
     stops = []
-    execute_at = plain_calls.PlainCalls.execute_at
+    execute_at = core.Core.execute_at
 
     def counted(calls, batch, time):
         stops.append(time)
         return execute_at(calls, batch, time)
 
-    monkeypatch.setattr(plain_calls.PlainCalls, "execute_at", counted)
+    monkeypatch.setattr(core.Core, "execute_at", counted)
     book.advance_to(20_000 * A_DAY + 2 * STEP)
     assert [(each.type, each.time) for each in book.take_reports()] == [("expired", expire_time)]
     assert (book.phase, len(book)) == ("opening-auction", 1)

@@ -59,13 +59,26 @@ every_call = pytest.mark.parametrize("call", [by_advance, by_expiry, by_until, b
         (Decimal("7.0"), 7),
         (timedelta(hours=10), 36_000 * 10**9),
         (np.timedelta64(5, "s"), 5 * 10**9),
+        (np.timedelta64(5, "ms"), 5 * 10**6),
+        (np.timedelta64(5, "us"), 5_000),
         (np.timedelta64(5, "ns"), 5),
+        (np.timedelta64(5, "10s"), 50 * 10**9),
         (MORNING, MORNING_NS),
         (np.datetime64("2024-03-01T10:00"), MORNING_NS),
     ],
 )
 def test_a_time_means_the_same_to_every_call(call, given, wanted):
     assert call(given) == wanted
+
+
+@every_call
+def test_the_times_of_pandas_keep_their_nanoseconds(call):
+    pd = pytest.importorskip("pandas")
+    assert call(pd.Timestamp(MORNING_NS + 7, tz="Asia/Tokyo")) == MORNING_NS + 7
+    assert call(pd.Timestamp(MORNING).as_unit("s")) == MORNING_NS
+    assert call(pd.Timedelta(1_007)) == 1_007
+    with pytest.raises(ValueError, match="is not from 0 to"):
+        OrderBook().advance_to(pd.Timestamp(datetime(2300, 1, 1, tzinfo=UTC)))
 
 
 @every_call

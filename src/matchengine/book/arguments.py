@@ -20,6 +20,8 @@ from matchengine.exchange.types import FLOATING, MAX_INT64, Peg, Phase, SelfTrad
 from matchengine.venue.client.order_constants import DAY
 
 MAX_ACCOUNT: Final = 2**32 - 1
+#: Below this, a Python float has every integer.
+_MAX_EXACT_FLOAT: Final = 2**53
 
 TimeInForceWord: TypeAlias = Literal[
     "gtc", "ioc", "fok", "day", "gtd", "at-the-opening", "at-the-close", "at_the_opening", "at_the_close",
@@ -175,6 +177,8 @@ def as_whole(field: str, value: Any) -> Any:
     An integer column often arrives as floats, because one empty cell is enough to change its dtype.  A float so large
     that it may have been rounded raises ValueError.
     """
+    if type(value) is float and abs(value) < _MAX_EXACT_FLOAT:
+        return int(value) if value.is_integer() else value
     if isinstance(value, Decimal) and value.is_finite() and value.copy_abs() <= MAX_INT64 and value == int(value):
         return int(value)
     is_float = isinstance(value, Real) and not isinstance(value, Rational)  # NumPy's floats count as Real too

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.book.commands import INSTRUMENT
-from matchengine.book.plain_calls import PlainCalls
+from matchengine.book.core import Core
 from matchengine.book.records import Trade, Value
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting
 from matchengine.exchange.layout import KIND_RULES
@@ -23,47 +23,47 @@ _END_SCHEDULE: Final = pack_batch(
 )
 #: After this long without a report, every further day is the same until an order expires.  One day is not enough,
 #: because it may have begun in a phase that was set by hand.
-_IDLE_NS: Final = 2 * A_DAY
+IDLE_NS: Final = 2 * A_DAY
 #: Fewer idle days are visited, because skipping them needs a copy of the engine.
 _MIN_SKIPPED_DAYS: Final = 7
 
 
-def advance(calls: PlainCalls[Value], goal: int) -> tuple[bytes, list[Trade[Value]]]:
+def advance(core: Core[Value], goal: int) -> tuple[bytes, list[Trade[Value]]]:
     """Move the clock to ``goal``, and process each timed event at its own time.  The caller holds the book's lock.
 
     Returns the trades, and before them the engine's reports, without headers, of the events that had trades.  The
     book's reporter gets all reports.
     """
-    engine = calls.engine
+    engine = core.engine
     packed: list[bytes] = []
     trades: list[Trade[Value]] = []
     now = idle_since = engine.time
     while True:
         now = min(max(engine.next_end() or goal, now), goal)
-        notices, _ = calls.execute_at(_NOTHING, now)
+        notices, _ = core.execute_at(_NOTHING, now)
         if len(notices) > ANSWER_HEADER_BYTES:
             idle_since = now
-            if calls.reporter:
-                calls.report(notices, now)
-            if made := calls.read_order(notices).trades:
+            if core.reporter:
+                core.report(notices, now)
+            if made := core.read_order(notices).trades:
                 packed.append(notices[ANSWER_HEADER_BYTES:])
                 trades += made
         if now == goal:
             return b"".join(packed), trades
-        if now - idle_since >= _IDLE_NS:
-            now = idle_since = _skip_idle_days(calls, now, goal)
+        if now - idle_since >= IDLE_NS:
+            now = idle_since = _skip_idle_days(core, now, goal)
 
 
-def _skip_idle_days(calls: PlainCalls[Value], now: int, goal: int) -> int:
+def _skip_idle_days(core: Core[Value], now: int, goal: int) -> int:
     """Jump by whole days, and so into the same phase, until shortly before anything happens.  Returns the new time."""
     if goal - now <= _MIN_SKIPPED_DAYS * A_DAY:
         return now
     # The last day is visited, so that no event is due when the jump ends.
-    days = (min(goal, _next_expiry(calls.engine)) - now) // A_DAY - 1
+    days = (min(goal, _next_expiry(core.engine)) - now) // A_DAY - 1
     if days < _MIN_SKIPPED_DAYS:
         return now
     landing = now + days * A_DAY
-    calls.execute_at(_NOTHING, landing)
+    core.execute_at(_NOTHING, landing)
     return landing
 
 

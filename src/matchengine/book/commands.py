@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from matchengine.book import arguments
-from matchengine.book.arguments import BookRules, BookTerms, parse_choice, parse_flag, parse_whole
+from matchengine.book.arguments import BookRules, BookTerms, parse_choice, parse_client_id, parse_flag, parse_whole
 from matchengine.book.scales import Number, Scale, shared_scale, shown
 from matchengine.book.times import parse_time
 from matchengine.exchange.bounds import RULES
@@ -33,7 +33,8 @@ from matchengine.exchange.types import (
 #: The number of a book's only instrument.
 INSTRUMENT: Final = 1
 
-_PERCENT: Final = Scale("step", 1, 2)
+#: The scale of a trail in percent.
+PERCENT: Final = Scale("step", 1, 2)
 _MAX_PEG_OFFSET: Final = 2**31 - 1
 #: The ``BookTerms`` that fit into the command record.  All other terms need an attribute record.
 _COMMAND_TERMS: Final = frozenset({"time_in_force", "post_only", "self_trade"})
@@ -43,8 +44,8 @@ class Commands:
     """Builds command records for a book with these scales.  The caller adds the account and the ids."""
 
     def __init__(self, prices: Scale, quantities: Scale) -> None:
-        self._prices = prices
-        self._quantities = quantities
+        self.prices = prices
+        self.quantities = quantities
         decimals = prices.decimals + quantities.decimals
         self._amounts = shared_scale("tick times lot", prices.units * quantities.units, decimals)
 
@@ -64,19 +65,24 @@ class Commands:
             time_in_force=_time_in_force(ord_type, terms),
             flags=_protections(terms.get("post_only"), terms.get("self_trade")),
             instrument=INSTRUMENT,
-            price=self._prices.count("price", price) if has_price else 0,
-            quantity=self._size(quantity, terms.get("amount")),
+            price=self.prices.count("price", price) if has_price else 0,
+            quantity=self.size(quantity, terms.get("amount")),
             attributes=None if terms.keys() <= _COMMAND_TERMS else self._attributes(terms, oco_leg),
         )
 
-    def _size(self, quantity: Any, amount: Number | None) -> int:
+    def size(self, quantity: Any, amount: Number | None) -> int:
+        """A new order's quantity in lots, or its amount in ticks times lots."""
         if amount is None:
-            return self._quantities.count("quantity", quantity)
+            return self.quantities.count("quantity", quantity)
         if quantity is not None:
             raise ValueError(f"amount: {shown(amount)} excludes a quantity; give only one of them")
         # An amount is only a maximum, so round it down instead of requiring an exact multiple.
         budget = self._amounts.steps_in("amount", amount)
         return int(budget) if 1 <= budget <= MAX_INT64 else self._amounts.count("amount", amount)
+
+    def peg_offset(self, offset: Number) -> int:
+        """An offset in ticks, which may be negative."""
+        return self.prices.count("peg_offset", offset, -_MAX_PEG_OFFSET, _MAX_PEG_OFFSET)
 
     def _attributes(self, terms: Mapping[str, Any], oco_leg: int) -> Attributes | None:
         trail, stop = self._stop(terms)
@@ -89,9 +95,9 @@ class Commands:
         attributes = Attributes(
             trail=trail,
             peg=peg + FLOATING if parse_flag("floating", terms.get("floating")) else peg,
-            peg_offset=self._prices.count("peg_offset", terms.get("peg_offset", 0), -_MAX_PEG_OFFSET, _MAX_PEG_OFFSET),
+            peg_offset=self.peg_offset(terms.get("peg_offset", 0)),
             stop_price=stop,
-            display_quantity=_count(self._quantities, "display_quantity", terms.get("display_quantity")),
+            display_quantity=_count(self.quantities, "display_quantity", terms.get("display_quantity")),
             min_quantity=minimum_or_start,
             expire_time=parse_time("expire_time", terms.get("expire_time", 0)),
             oco_leg=oco_leg,
@@ -102,10 +108,10 @@ class Commands:
     def _stop(self, terms: Mapping[str, Any]) -> tuple[Trail, int]:
         trail = terms.get("trail")
         if trail is None:
-            return Trail.PRICE, _count(self._prices, "stop_price", terms.get("stop_price"))
+            return Trail.PRICE, _count(self.prices, "stop_price", terms.get("stop_price"))
         if isinstance(trail, str) and trail.endswith("%"):
-            return Trail.PERCENT, _PERCENT.count("trail", trail[:-1])
-        return Trail.TICKS, self._prices.count("trail", trail)
+            return Trail.PERCENT, PERCENT.count("trail", trail[:-1])
+        return Trail.TICKS, self.prices.count("trail", trail)
 
     def _minimum_or_start(self, terms: Mapping[str, Any]) -> tuple[int, int]:
         """The flags and the value for the attribute record's ``min_quantity`` field.
@@ -113,9 +119,9 @@ class Commands:
         That field holds one of ``min_quantity``, ``activation_price`` or a trailing stop's ``stop_price``, and the
         flags say which.
         """
-        meanings = {"min_quantity": (0, self._quantities), "activation_price": (AttributeFlag.ACTIVATION, self._prices)}
+        meanings = {"min_quantity": (0, self.quantities), "activation_price": (AttributeFlag.ACTIVATION, self.prices)}
         if "trail" in terms:
-            meanings["stop_price"] = (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS, self._prices)
+            meanings["stop_price"] = (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS, self.prices)
         given = [name for name in meanings if name in terms]
         if not given:
             return 0, 0
@@ -135,6 +141,7 @@ class Commands:
         lose_place: bool,
         post_only: bool | None,
         self_trade: object,
+        new_cl_ord_id: object = None,
     ) -> CommandRecord:
         """Build a REPLACE; an argument that is None keeps the order's current value."""
         flags = {
@@ -148,13 +155,14 @@ class Commands:
             mode |= ReplaceFlag.KEEP_POST_ONLY
         if self_trade is None:
             mode |= ReplaceFlag.KEEP_SELF_TRADE
-        stop = _count(self._prices, "stop_price", stop_price)
+        stop = _count(self.prices, "stop_price", stop_price)
         return CommandRecord(
             CommandType.REPLACE,
             ord_type=mode,
             flags=sum(flag for flag, is_set in flags.items() if is_set) | _protections(post_only, self_trade),
-            price=_count(self._prices, "price", price),
-            quantity=_count(self._quantities, "quantity", quantity),
+            price=_count(self.prices, "price", price),
+            quantity=_count(self.quantities, "quantity", quantity),
+            cl_ord_id=0 if new_cl_ord_id is None else parse_client_id("new_cl_ord_id", new_cl_ord_id),
             attributes=Attributes(stop_price=stop) if stop else None,
         )
 
@@ -170,7 +178,7 @@ class Commands:
         if name == "phase":
             return parse_choice(name, value, arguments.PHASES)
         bounds = RULES[Rule[name.upper()]]
-        scales = {Unit.TICKS: self._prices, Unit.LOTS: self._quantities, Unit.AMOUNT: self._amounts}
+        scales = {Unit.TICKS: self.prices, Unit.LOTS: self.quantities, Unit.AMOUNT: self._amounts}
         if bounds.unit in scales:
             return scales[bounds.unit].count(name, value or 0, lowest=0)
         return parse_flag(name, value) if bounds.highest == 1 else parse_whole(name, value, highest=bounds.highest)

@@ -1,8 +1,7 @@
 from typing import Any
 
-from matchengine.book.plain_calls import PlainCalls
+from matchengine.book.core import Core
 
-FastCalls: type[PlainCalls[Any]]
+FastCore: type[Core[Any]]
 
-def best_bid(book: Any, /) -> Any: ...
-def best_ask(book: Any, /) -> Any: ...
+def compile_calls(book_type: type, /) -> None: ...

@@ -7,6 +7,24 @@ cdef class Lock:
     # One OS-level lock for each waiting thread, the longest-waiting first.
     cdef list gates
 
-    cdef int acquire(self) except -1
-    cdef int release(self) except -1
     cdef int _wait(self) except -1
+    cdef int _hand_over(self) except -1
+
+    cdef inline int acquire(self) except -1:
+        if self.is_held:
+            self._wait()
+        self.is_held = True
+        return 0
+
+    cdef inline int release(self) except -1:
+        if self.gates:
+            return self._hand_over()
+        self.is_held = False
+        return 0
+
+    cdef inline int wait_until_free(self) except -1:
+        """For a read that runs no Python code: the GIL keeps the next holder from starting before the read is done."""
+        if self.is_held:
+            self._wait()
+            self.release()
+        return 0

@@ -23,19 +23,10 @@ cdef class Lock:
     def __exit__(self, kind, error, traceback):
         self.release()
 
-    cdef int acquire(self) except -1:
-        if self.is_held:
-            self._wait()
-        self.is_held = True
-        return 0
-
-    cdef int release(self) except -1:
-        if self.gates:
-            gate = self.gates[0]
-            del self.gates[0]
-            gate.release()
-        else:
-            self.is_held = False
+    cdef int _hand_over(self) except -1:
+        gate = self.gates[0]
+        del self.gates[0]
+        gate.release()
         return 0
 
     cdef int _wait(self) except -1:

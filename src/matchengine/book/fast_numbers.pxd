@@ -1,4 +1,5 @@
 cimport cython
+from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_CheckExact
 from cpython.object cimport PyObject
 from libc.stdint cimport int64_t
 
@@ -46,11 +47,25 @@ cdef class Values:
     # A direct-mapped cache, indexed by the low bits of the count.
     cdef Shared shared[SHARED_DECIMALS]
 
-    cdef object of(self, int64_t count)
+    cdef inline object of(self, int64_t count):
+        # With floats, the cache stays empty.
+        cdef const Shared* shared = &self.shared[count & (SHARED_DECIMALS - 1)]
+        return <object> shared.decimal if shared.decimal and shared.count == count else self._make(count)
+
+    cdef object _make(self, int64_t count)
     cdef object of_sum(self, uint128_t count)
     cdef object _new_decimal(self, int64_t count)
     cdef object _float(self, int64_t count)
 
 
-cdef int64_t whole_of(value) except? -2
+cdef bint is_numpy_whole(value) except -1
 cdef str text_of(value)
+
+
+cdef inline int64_t whole_of(value) except? -2:
+    """An integer from 0 to INT64_MAX, or UNCLEAR."""
+    cdef int overflow
+    if not PyLong_CheckExact(value) and (type(value) is str or not is_numpy_whole(value)):
+        return UNCLEAR
+    # An overflow gives -1.
+    return max(PyLong_AsLongLongAndOverflow(value, &overflow), UNCLEAR)

@@ -7,13 +7,14 @@ code runs here.  Any other type gives UNCLEAR, and so does every value that plai
 
 cimport cython
 from cpython.float cimport PyFloat_AsDouble, PyFloat_CheckExact
-from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_CheckExact
-from cpython.object cimport PyObject
+from cpython.long cimport PyLong_CheckExact
+from cpython.object cimport PyObject, PyTypeObject
 from cpython.ref cimport Py_INCREF, Py_XDECREF
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.float cimport DBL_EPSILON, FLT_EPSILON
 from libc.math cimport fabs, rint
 from libc.stdint cimport INT64_MAX, int64_t, uint64_t
+from libc.string cimport strncmp
 
 from matchengine.exchange.kernel.records cimport integer_of, uint128_t
 
@@ -52,7 +53,9 @@ cdef class Counts:
             return self._of_float(value, DBL_EPSILON)
         if PyLong_CheckExact(value):
             return self._of_whole(whole_of(value))
-        if type(value) is str or type(value) is DECIMAL:
+        if type(value) is str:
+            return self._of_text(<str> value)
+        if type(value) is DECIMAL:
             return self._of_text(str(value))
         return self._of_rare_type(value)
 
@@ -134,13 +137,8 @@ cdef class Values:
         for place in range(SHARED_DECIMALS):
             Py_XDECREF(self.shared[place].decimal)
 
-    cdef object of(self, int64_t count):
-        if self.has_floats:
-            return self._float(count)
-        cdef const Shared* shared = &self.shared[count & (SHARED_DECIMALS - 1)]
-        if shared.decimal and shared.count == count:
-            return <object> shared.decimal
-        return self._new_decimal(count)
+    cdef object _make(self, int64_t count):
+        return self._float(count) if self.has_floats else self._new_decimal(count)
 
     cdef object _new_decimal(self, int64_t count):
         value = DECIMAL(count) if self.is_step_one else multiply(self.step, count)
@@ -158,16 +156,13 @@ cdef class Values:
         return self.plain[count]
 
     cdef object of_sum(self, uint128_t count):
-        return self.of(<int64_t> count) if count <= <uint128_t> INT64_MAX else self.plain[integer_of(count)]
+        if count > <uint128_t> INT64_MAX:
+            return self.plain[integer_of(count)]
+        return self.of(<int64_t> count)
 
 
-cdef int64_t whole_of(value) except? -2:
-    """An integer from 0 to INT64_MAX, or UNCLEAR."""
-    cdef int overflow
-    if not PyLong_CheckExact(value) and _numpy_kind(value) != WHOLE:
-        return UNCLEAR
-    # An overflow gives -1.
-    return max(PyLong_AsLongLongAndOverflow(value, &overflow), UNCLEAR)
+cdef bint is_numpy_whole(value) except -1:
+    return _numpy_kind(value) == WHOLE
 
 
 cdef str text_of(value):
@@ -178,10 +173,13 @@ cdef str text_of(value):
 
 
 cdef int _numpy_kind(value) except -1:
+    kind = type(value)
+    # In a program without NumPy, each search for its types would fail anew, and take as long as an order.
+    if strncmp((<PyTypeObject*> kind).tp_name, b"numpy.", 6):
+        return OTHER
     if not NUMPY_KINDS:
         _learn_numpy()
     # The type is looked up by its address, because a caller's metaclass may define a hash.
-    kind = type(value)
     return NUMPY_KINDS.get(<size_t> <void*> kind, OTHER)
 
 

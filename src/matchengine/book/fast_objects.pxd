@@ -1,29 +1,77 @@
-# Makes and reads records with few calls into Python.  With the limited API, Cython needs several for each field.
+# Makes and reads records without their constructors, which take longer than the matching itself.
 
-cdef extern from "Python.h":
+from cpython.object cimport PyObject
+from cpython.ref cimport Py_INCREF
+
+cdef extern from "structmember.h":
     """
-    /* tuple.__new__(type, fields).  The constructor of a named tuple is written in Python, and is far slower. */
-    static PyObject* new_named_tuple(PyObject* type, PyObject* fields) {
-        newfunc new_tuple = (newfunc) PyType_GetSlot(&PyTuple_Type, Py_tp_new);
-        PyObject* arguments = PyTuple_Pack(1, fields);
-        PyObject* record = arguments ? new_tuple((PyTypeObject*) type, arguments, NULL) : NULL;
+    static inline PyObject* filled_tuple(PyObject* tuple, PyObject* const* items, Py_ssize_t count) {
+        for (Py_ssize_t at = 0; tuple && at < count; at++)
+            PyTuple_SET_ITEM(tuple, at, Py_NewRef(items[at]));
+        return tuple;
+    }
+
+    static inline PyObject* named_tuple(PyTypeObject* type, PyObject* const* items, Py_ssize_t count) {
+    #if PY_VERSION_HEX < 0x030E0000
+        return filled_tuple(type->tp_alloc(type, count), items, count);
+    #else
+        /* Since Python 3.14 a tuple caches its hash, and only ``tuple.__new__`` can initialize that field. */
+        PyObject* arguments = Py_BuildValue("(N)", filled_tuple(PyTuple_New(count), items, count));
+        PyObject* record = arguments ? PyTuple_Type.tp_new(type, arguments, NULL) : NULL;
         Py_XDECREF(arguments);
         return record;
+    #endif
     }
-    /* field.__get__(record), without a search for the field's name. */
-    static PyObject* read_field(PyObject* field, PyObject* record) {
-        return ((descrgetfunc) PyType_GetSlot(Py_TYPE(field), Py_tp_descr_get))(field, record, NULL);
-    }
-    #define pack_2(...) PyTuple_Pack(2, __VA_ARGS__)
-    #define pack_4(...) PyTuple_Pack(4, __VA_ARGS__)
-    #define pack_11(...) PyTuple_Pack(11, __VA_ARGS__)
-    #define call_with(...) PyObject_CallFunctionObjArgs(__VA_ARGS__, NULL)
-    """
-    object new_named_tuple(object type, object fields)
-    object read_field(object field, object record)
-    object pack_2(object, object)
-    object pack_4(object, object, object, object)
-    object pack_11(object, object, object, object, object, object, object, object, object, object, object)
-    object call_11 "call_with" (
-        object function, object, object, object, object, object, object, object, object, object, object, object
+
+    #define NAMED_TUPLE(type, ...) named_tuple( \\
+        (PyTypeObject*) (type), (PyObject*[]) {__VA_ARGS__}, sizeof((PyObject*[]) {__VA_ARGS__}) / sizeof(PyObject*) \\
     )
+    """
+    object named_tuple_2 "NAMED_TUPLE" (object type, object, object)
+    object named_tuple_4 "NAMED_TUPLE" (object type, object, object, object, object)
+    object named_tuple_11 "NAMED_TUPLE" (
+        object type, object, object, object, object, object, object, object, object, object, object, object
+    )
+
+    ctypedef struct PyMemberDef:
+        const char* name
+        int type
+        Py_ssize_t offset
+
+    ctypedef struct TypeObject "PyTypeObject":
+        const PyMemberDef* tp_members
+        object (*tp_alloc)(TypeObject*, Py_ssize_t)
+
+    enum:
+        T_OBJECT_EX
+
+
+cdef inline dict slots_of(kind):
+    """Where the instances of a class keep the slots that the class itself declares, by name."""
+    cdef const PyMemberDef* member = (<TypeObject*> kind).tp_members
+    offsets = {}
+    while member and member.name:
+        if member.type == T_OBJECT_EX:
+            offsets[member.name.decode()] = member.offset
+        member += 1
+    return offsets
+
+
+cdef inline object new_record(kind):
+    """An instance with empty slots, each of which the caller has to fill."""
+    return (<TypeObject*> kind).tp_alloc(<TypeObject*> kind, 0)
+
+
+cdef inline void fill_slot(record, Py_ssize_t offset, value) noexcept:
+    Py_INCREF(value)
+    slot_at(record, offset)[0] = <PyObject*> value
+
+
+cdef inline object read_slot(record, Py_ssize_t offset):
+    """None if the slot is empty."""
+    cdef PyObject* value = slot_at(record, offset)[0]
+    return <object> value if value else None
+
+
+cdef inline PyObject** slot_at(record, Py_ssize_t offset) noexcept:
+    return <PyObject**> (<char*> <PyObject*> record + offset)

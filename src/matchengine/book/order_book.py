@@ -3,16 +3,17 @@
 Research and tests need the exchange's matching without a cluster.  ``OrderBook`` wraps an engine with one instrument,
 and takes and returns ordinary prices and quantities instead of ticks and lots.
 
-Rules of this file.  The class and its methods are plain Python, even where the work is compiled, so that subclasses,
-mocks and ``help`` see nothing unusual; only ``best_bid`` and ``best_ask`` may have compiled getters.  All state is in
-one ``PlainCalls``, whose lock guards the engine.  Pickles refer to this module by name and contain an engine snapshot,
-so both must stay loadable.
+Rules of this file.  Every method is written here, with its checks and errors, and is what subclasses, mocks and
+``help`` see.  ``fast_calls.pyx`` puts a compiled version in front of the frequent ones, which must give the same
+results.  All state is in one ``Core``, whose lock guards the engine.  Pickles refer to this module by name and contain
+an engine snapshot, so both must stay loadable.
 """
 
 from __future__ import annotations
 
 import copyreg
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from copy import deepcopy
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -23,8 +24,8 @@ from matchengine.book import arguments, clock
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.copies import copied, copied_or_shared, picklable
+from matchengine.book.core import Core
 from matchengine.book.plain_answers import NAMED_SIDES
-from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.records import Depth, Order, Replay, Report, Trade, Uncrossing, Value
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Number, parse_scale
@@ -34,7 +35,8 @@ from matchengine.exchange import codec
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import CommandType, Phase, Rule
+from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Phase, Rule
+from matchengine.venue.client.order_constants import BUY, SELL
 
 #: Only a book with floats or reports is pickled in format 2, which older versions refuse.  Every other book uses
 #: format 1, so that those versions can still load it.
@@ -59,16 +61,6 @@ else:
         __class_getitem__ = classmethod(GenericAlias)
 
 
-class _CompiledProperty(property):
-    """A property that runs a compiled getter, but shows the annotated Python getter to introspection."""
-
-    plain: Callable[[Any], Any] | None = None
-
-    @property
-    def fget(self) -> Callable[[Any], Any] | None:  # type: ignore[override]
-        return self.plain or super().fget
-
-
 class OrderBook(_Generic[Value]):
     """An in-process order book for one instrument.  See ``docs/guides/order-book.md`` for an introduction.
 
@@ -82,7 +74,7 @@ class OrderBook(_Generic[Value]):
     """
 
     # The book's own state is in a slot, so ``vars(book)`` holds only what a user or a subclass has added.
-    __slots__ = ("__calls", "__dict__", "__weakref__")
+    __slots__ = ("__core", "__dict__", "__weakref__")
 
     @overload
     def __init__(
@@ -116,10 +108,10 @@ class OrderBook(_Generic[Value]):
         definition = codec.Definition(b"BOOK", prices.decimals, quantities.decimals, prices.units, quantities.units)
         engine = MatchingEngine()
         engine.execute(codec.pack_definition(definition), 0)
-        calls = _calls_of(engine, FIRST_TEXT, floats=arguments.parse_flag("floats", floats))
-        calls.switch_reports(is_on=arguments.parse_flag("reports", reports))
-        engine.execute(calls.commands.rules(rules), 0)
-        self.__calls: PlainCalls[Value] = calls
+        core = _core_of(engine, FIRST_TEXT, floats=arguments.parse_flag("floats", floats))
+        core.switch_reports(is_on=arguments.parse_flag("reports", reports))
+        engine.execute(core.commands.rules(rules), 0)
+        self.__core: Core[Value] = core
 
     # --- new orders ------------------------------------------------------------------------
 
@@ -140,7 +132,10 @@ class OrderBook(_Generic[Value]):
         ASCII characters without spaces.  An order with ``time_in_force=IOC`` may have an ``amount`` instead of a
         ``quantity``.
         """
-        return self.__calls.limit(side, quantity, price, account, cl_ord_id, terms)
+        # Accept any number that equals a side, such as 1.0 from a row of floats.
+        with suppress(KeyError, TypeError, ValueError):
+            side = SIDES[side]
+        return self.__core.place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
 
     def market(
         self,
@@ -156,7 +151,7 @@ class OrderBook(_Generic[Value]):
         Give ``quantity`` or ``amount``.  The unfilled remainder is cancelled.  To take part in an auction, the order
         needs a ``time_in_force`` that lets it wait, such as ``GTC``.
         """
-        return self.__calls.market(side, quantity, account, cl_ord_id, terms)
+        return self.__core.place(OrdType.MARKET, side, quantity, None, account, cl_ord_id, terms)
 
     # --- cancels and amendments ------------------------------------------------------------
 
@@ -172,7 +167,9 @@ class OrderBook(_Generic[Value]):
 
         If the order is not open, the status is ``rejected``, and the reason ``UNKNOWN_ORDER``.
         """
-        return self.__calls.cancel(order, order_id, cl_ord_id, account)
+        core = self.__core
+        with core.lock:
+            return core.amend(core.find(order, order_id, cl_ord_id, account), CommandRecord(CommandType.CANCEL))
 
     def reduce(
         self,
@@ -187,7 +184,10 @@ class OrderBook(_Generic[Value]):
 
         The order keeps its place in the queue, or is cancelled if nothing is left.
         """
-        return self.__calls.reduce(order, order_id, cl_ord_id, account, quantity)
+        core = self.__core
+        command = CommandRecord(CommandType.REDUCE, quantity=core.quantities.count("quantity", quantity))
+        with core.lock:
+            return core.amend(core.find(order, order_id, cl_ord_id, account), command)
 
     def replace(
         self,
@@ -212,10 +212,19 @@ class OrderBook(_Generic[Value]):
         sends the order to the back of the queue.  An untriggered stop queues by its stop price, so only a new
         ``stop_price`` or a larger quantity sends it back.
         """
-        return self.__calls.replace(
-            order, order_id, cl_ord_id, account,
-            quantity, price, stop_price, new_cl_ord_id, quantity_is_leaves, lose_place, post_only, self_trade,
-        )  # fmt: skip
+        core = self.__core
+        command = core.commands.replacement(
+            quantity=quantity,
+            price=price,
+            stop_price=stop_price,
+            quantity_is_leaves=quantity_is_leaves,
+            lose_place=lose_place,
+            post_only=post_only,
+            self_trade=self_trade,
+            new_cl_ord_id=new_cl_ord_id,
+        )
+        with core.lock:
+            return core.amend(core.find(order, order_id, cl_ord_id, account), command, new_cl_ord_id)
 
     def cancel_all(
         self, *, account: SupportsIndex, side: SupportsIndex | str | None = None
@@ -229,19 +238,19 @@ class OrderBook(_Generic[Value]):
             side=0 if side is None else parse_choice("side", side, SIDES),
             account=parse_whole("account", account, highest=MAX_ACCOUNT),
         )
-        calls = self.__calls
-        with calls.lock:
-            return calls.trades_in(calls.execute(command.pack(), b""))
+        core = self.__core
+        with core.lock:
+            return core.trades_in(core.execute(command.pack(), b""))
 
     # --- rules, time and replays -----------------------------------------------------------
 
     def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade[Value], ...]:
         """Change the given rules, and return any resulting trades, for example when a new ``phase`` ends an auction."""
-        calls = self.__calls
-        batch = calls.commands.rules(rules)
-        with calls.lock:
-            _, answer = calls.execute_at(batch, calls.time)
-            return calls.trades_in(answer)
+        core = self.__core
+        batch = core.commands.rules(rules)
+        with core.lock:
+            _, answer = core.execute_at(batch, core.time)
+            return core.trades_in(answer)
 
     def advance_to(self, time: SupportsIndex | float | datetime | timedelta) -> tuple[Trade[Value], ...]:
         """Advance the clock, process the events that are due, such as an auction's end, and return their trades.
@@ -251,11 +260,11 @@ class OrderBook(_Generic[Value]):
         phase schedule assume that the time is in nanoseconds since the epoch.
         """
         goal = parse_time("time", time)
-        calls = self.__calls
-        with calls.lock:
-            if goal < calls.time:
-                raise ValueError(f"time: {goal} is before the book's time, {calls.time}")
-            _, trades = clock.advance(calls, goal)
+        core = self.__core
+        with core.lock:
+            if goal < core.time:
+                raise ValueError(f"time: {goal} is before the book's time, {core.time}")
+            _, trades = clock.advance(core, goal)
             return tuple(trades)
 
     def replay(
@@ -304,12 +313,12 @@ class OrderBook(_Generic[Value]):
             columns["action"] = action
         if not (isinstance(account, int) and account == 0):
             columns["account"] = account
-        calls = self.__calls
-        with calls.lock:
+        core = self.__core
+        with core.lock:
             try:
-                return replays.Replayer(calls).replay(side, columns, levels=levels, until=until, ignore=ignore)
+                return replays.Replayer(core).replay(side, columns, levels=levels, until=until, ignore=ignore)
             finally:
-                calls.time = calls.engine._time  # noqa: SLF001 - Ctrl-C could interrupt the property
+                core.time = core.engine._time  # noqa: SLF001 - Ctrl-C could interrupt the property
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -318,69 +327,82 @@ class OrderBook(_Generic[Value]):
 
         Raises RuntimeError unless the book has ``reports=True``.
         """
-        calls = self.__calls
-        with calls.lock:
-            if calls.reporter is None:
+        core = self.__core
+        with core.lock:
+            if core.reporter is None:
                 raise RuntimeError(
                     "take_reports: this book keeps none; use OrderBook(reports=True) or copy(reports=True)"
                 )
-            return calls.reporter.take()
+            return core.reporter.take()
 
     # --- queries ---------------------------------------------------------------------------
 
     @property
     def tick(self) -> Value:
         """The tick size, of which every price is a multiple."""
-        return self.__calls.price_values[1]
+        return self.__core.price_values[1]
 
     @property
     def lot(self) -> Value:
         """The lot size, of which every quantity is a multiple."""
-        return self.__calls.quantity_values[1]
+        return self.__core.quantity_values[1]
 
     @property
     def time(self) -> int:
         """The book's time, which begins at 0."""
-        return self.__calls.time
+        return self.__core.time
 
     @property
     def phase(self) -> str:
         """The trading phase, such as "continuous" or "opening-auction"."""
-        calls = self.__calls
-        with calls.lock:
-            return arguments.word_for(Phase(calls.engine.rule(INSTRUMENT, Rule.PHASE)))
+        core = self.__core
+        with core.lock:
+            return arguments.word_for(Phase(core.engine.rule(INSTRUMENT, Rule.PHASE)))
 
     @property
     def best_bid(self) -> Value | None:
         """The highest displayed bid price, or None."""
-        return self.__calls.best_bid
+        core = self.__core
+        bid, _ = core.best_ticks()
+        return core.price_values[bid] if bid else None
 
     @property
     def best_ask(self) -> Value | None:
         """The lowest displayed ask price, or None."""
-        return self.__calls.best_ask
+        core = self.__core
+        _, ask = core.best_ticks()
+        return core.price_values[ask] if ask else None
 
     @property
     def spread(self) -> Value | None:
         """The best ask minus the best bid; None if a side is empty."""
-        return self.__calls.spread
+        core = self.__core
+        bid, ask = core.best_ticks()
+        return core.price_values[ask - bid] if bid and ask else None
 
     @property
     def midpoint(self) -> Value | None:
         """The mean of the best bid and ask, which may lie between two ticks; None if a side is empty."""
-        return self.__calls.midpoint
+        core = self.__core
+        bid, ask = core.best_ticks()
+        values: dict[int, Value] = core.half_ticks.results(floats=core.decoder.has_floats)
+        return values[bid + ask] if bid and ask else None
 
     @property
     def last_price(self) -> Value | None:
         """The price of the last trade, or None."""
-        calls = self.__calls
-        with calls.lock:
-            ticks = calls.engine.last_price(INSTRUMENT)
-        return calls.price_values[ticks] if ticks else None
+        core = self.__core
+        with core.lock:
+            ticks = core.engine.last_price(INSTRUMENT)
+        return core.price_values[ticks] if ticks else None
 
     def depth(self, levels: SupportsIndex | None = None) -> Depth[Value]:
         """Return the best ``levels`` price levels of each side (all by default), with their displayed quantities."""
-        return self.__calls.depth(levels)
+        most = MAX_INT64 if levels is None else parse_whole("levels", levels, lowest=1)
+        core = self.__core
+        with core.lock:
+            bids, asks = core.engine.depth(INSTRUMENT, most)
+        return Depth(core.decoder.price_levels(BUY, bids), core.decoder.price_levels(SELL, asks))
 
     def depth_arrays(self, levels: SupportsIndex) -> dict[str, Any]:
         """Return the best ``levels`` prices of each side as NumPy arrays of that length, the best first.
@@ -391,9 +413,9 @@ class OrderBook(_Generic[Value]):
         """
         from matchengine.book.depth_arrays import present_depth  # noqa: PLC0415 - NumPy is optional
 
-        calls = self.__calls
-        with calls.lock:
-            return present_depth(calls.engine, calls.prices, calls.quantities, levels)
+        core = self.__core
+        with core.lock:
+            return present_depth(core.engine, core.prices, core.quantities, levels)
 
     def order(
         self,
@@ -407,10 +429,10 @@ class OrderBook(_Generic[Value]):
 
         Identify the order by an ``Order`` from an earlier call, by ``order_id``, or by ``cl_ord_id`` and ``account``.
         """
-        calls = self.__calls
-        with calls.lock:
-            found = calls.find(order, order_id, cl_ord_id, account)
-            return None if found is None else calls.decoder.open_order(found)
+        core = self.__core
+        with core.lock:
+            found = core.find(order, order_id, cl_ord_id, account)
+            return None if found is None else core.decoder.open_order(found)
 
     def ahead(
         self,
@@ -426,47 +448,47 @@ class OrderBook(_Generic[Value]):
         None if the order is not in the displayed book: a finished order, an untriggered stop, a floating peg, a market
         order, or an at-the-close order before its auction.
         """
-        calls = self.__calls
-        with calls.lock:
-            found = calls.find(order, order_id, cl_ord_id, account)
-            lots = None if found is None else calls.engine.quantity_ahead(found)
-        return None if lots is None else calls.quantity_values[lots]
+        core = self.__core
+        with core.lock:
+            found = core.find(order, order_id, cl_ord_id, account)
+            lots = None if found is None else core.engine.quantity_ahead(found)
+        return None if lots is None else core.quantity_values[lots]
 
     def orders_at(self, side: SupportsIndex | str | None, price: Number | None) -> list[Order[Value]]:
         """Return the displayed orders at a price, in queue order.  The list is empty if ``price`` is None."""
         if price is None:
             return []
         direction = parse_choice("side", side, SIDES)
-        calls = self.__calls
-        ticks = calls.prices.count("price", price)
-        with calls.lock:
-            return [*map(calls.decoder.open_order, calls.engine.orders_at(INSTRUMENT, direction, ticks))]
+        core = self.__core
+        ticks = core.prices.count("price", price)
+        with core.lock:
+            return [*map(core.decoder.open_order, core.engine.orders_at(INSTRUMENT, direction, ticks))]
 
     def open_orders(self, *, account: SupportsIndex) -> list[Order[Value]]:
         """Return an account's open orders, including stops and hidden orders, oldest first."""
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
-        calls = self.__calls
-        with calls.lock:
-            return [*map(calls.decoder.open_order, calls.engine.open_orders(account))]
+        core = self.__core
+        with core.lock:
+            return [*map(core.decoder.open_order, core.engine.open_orders(account))]
 
     def uncrossing(self) -> Uncrossing[Value] | None:
         """Return what an auction would trade if it ended now, or None if no orders cross."""
-        calls = self.__calls
-        with calls.lock:
-            result = calls.engine.auction_result(INSTRUMENT)
+        core = self.__core
+        with core.lock:
+            result = core.engine.auction_result(INSTRUMENT)
         if not result.quantity:
             return None
         return Uncrossing(
-            price=calls.price_values[result.price],
-            quantity=calls.quantity_values[result.quantity],
-            surplus=calls.quantity_values[result.surplus],
+            price=core.price_values[result.price],
+            quantity=core.quantity_values[result.quantity],
+            surplus=core.quantity_values[result.surplus],
             surplus_side=NAMED_SIDES[result.surplus_side],
         )
 
     def __len__(self) -> int:
-        calls = self.__calls
-        with calls.lock:
-            open_orders, _, _ = calls.engine.totals()
+        core = self.__core
+        with core.lock:
+            open_orders, _, _ = core.engine.totals()
         return open_orders
 
     def __repr__(self) -> str:
@@ -495,10 +517,10 @@ class OrderBook(_Generic[Value]):
         if has_own_state:
             twin.__setstate__(state)
         else:
-            twin.__calls = self.__calls.copy()  # noqa: SLF001 - it is a book too
+            twin.__core = self.__core.copy()  # noqa: SLF001 - it is a book too
             vars(twin).update(state)
         if reports is not None:
-            twin.__calls.switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001
+            twin.__core.switch_reports(is_on=arguments.parse_flag("reports", reports))  # noqa: SLF001
         return twin
 
     @property
@@ -512,24 +534,24 @@ class OrderBook(_Generic[Value]):
 
     def __deep_copy(self, memo: dict[int, Any]) -> Self:
         memo[id(self)] = twin = type(self).__new__(type(self))
-        twin.__calls = self.__calls.copy()  # noqa: SLF001 - it is a book too
+        twin.__core = self.__core.copy()  # noqa: SLF001 - it is a book too
         vars(twin).update(deepcopy(vars(self), memo))
         _set_slots(twin, {name: copied_or_shared(value, memo) for name, value in _added_slots(self).items()})
         return twin
 
     def __getstate__(self) -> dict[str, Any]:
-        calls = self.__calls
-        with calls.lock:
+        core = self.__core
+        with core.lock:
             state = {
                 "format": _PLAIN_PICKLE_FORMAT,
-                "snapshot": [*calls.engine.snapshot()],
-                "last_unnamed": calls.last_unnamed,
+                "snapshot": [*core.engine.snapshot()],
+                "last_unnamed": core.last_unnamed,
                 "attributes": vars(self),
             }
-            if calls.decoder.has_floats:
+            if core.decoder.has_floats:
                 state |= {"format": _PICKLE_FORMAT, "floats": True}
-            if calls.reporter:
-                state |= {"format": _PICKLE_FORMAT, "reporter": calls.reporter.state()}
+            if core.reporter:
+                state |= {"format": _PICKLE_FORMAT, "reporter": core.reporter.state()}
         # A subclass with its own state methods takes care of its slots itself.
         if not _overrides(type(self), _STATE_METHODS) and (slots := _added_slots(self)):
             state["slots"] = picklable(slots, OrderBook)
@@ -540,38 +562,28 @@ class OrderBook(_Generic[Value]):
             raise NewerVersionError(f"order book: format {state['format']} is newer than {_PICKLE_FORMAT}; upgrade")
         engine = MatchingEngine()
         engine.restore(state["snapshot"])
-        calls = _calls_of(engine, state["last_unnamed"], floats=state.get("floats", False))
+        core = _core_of(engine, state["last_unnamed"], floats=state.get("floats", False))
         if "reporter" in state:
-            calls.reporter = Reporter(engine, calls.decoder)
-            calls.reporter.restore(state["reporter"])
-        self.__calls = calls
+            core.reporter = Reporter(engine, core.decoder)
+            core.reporter.restore(state["reporter"])
+        self.__core = core
         vars(self).update(state["attributes"])
         _set_slots(self, state.get("slots", {}))
 
 
-def _compile_property(getter: Callable[[Any], Any]) -> None:
-    """Give a property a compiled getter: a Python frame would double the time that reading a best price takes."""
-    plain: property = vars(OrderBook)[getter.__name__]
-    compiled = _CompiledProperty(getter)
-    compiled.plain = plain.fget
-    compiled.__doc__ = plain.__doc__
-    setattr(OrderBook, getter.__name__, compiled)
-
-
-#: The class that implements a book's calls if its engine runs on the kernel, the compiled matching code.
-KernelCalls: type[PlainCalls[Any]]
+#: The core of a book whose engine runs on the kernel, the compiled matching code.
+KernelCore: type[Core[Any]]
 try:
     from matchengine.book import fast_calls
 except ImportError:
-    KernelCalls = PlainCalls
+    KernelCore = Core
 else:
-    KernelCalls = fast_calls.FastCalls
-    _compile_property(fast_calls.best_bid)
-    _compile_property(fast_calls.best_ask)
+    KernelCore = fast_calls.FastCore
+    fast_calls.compile_calls(OrderBook)
 
 
-def _calls_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> PlainCalls[Any]:
-    kind = KernelCalls if engine.is_on_kernel else PlainCalls
+def _core_of(engine: MatchingEngine, last_unnamed: int, *, floats: bool) -> Core[Any]:
+    kind = KernelCore if engine.is_on_kernel else Core
     return kind(engine, last_unnamed, floats=floats)
 
 

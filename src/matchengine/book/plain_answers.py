@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any, Final, cast
 
 from matchengine.book.arguments import word_for
-from matchengine.book.records import Order, Status, Trade
+from matchengine.book.records import Order, PriceLevel, Status, Trade
 from matchengine.book.scales import Scale
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import ReportRecord, unpack_answer
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.queries import OpenOrder
+from matchengine.exchange.queries import Level, OpenOrder
 from matchengine.exchange.types import ExecType, OrdStatus, Reason
 from matchengine.venue.client.order_constants import BUY, SELL
 
@@ -52,6 +52,10 @@ class Decoder:
             cl_ord_id=self.client_id(order.account, order.cl_ord_id),
             stop_price=self.prices[order.stop_price] if order.stop_price else None,
         )
+
+    def price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Any]]:
+        """Convert the engine's price levels of one side."""
+        return [PriceLevel(side, self.prices[ticks], self.quantities[lots], orders) for ticks, lots, orders in levels]
 
 
 def read_order(decoder: Decoder, answer: bytes, time: int) -> Order[Any]:

@@ -12,11 +12,11 @@ from typing import Any, Final
 
 from matchengine.book import clock
 from matchengine.book.commands import INSTRUMENT
+from matchengine.book.core import Core
 from matchengine.book.plain_answers import Decoder
-from matchengine.book.plain_calls import PlainCalls
 from matchengine.book.plain_rows import RowRunner
 from matchengine.book.records import Replay
-from matchengine.book.reports import Reporter
+from matchengine.book.reports import stop_stated_in
 from matchengine.book.row_loops import loops_for
 from matchengine.book.scales import Scale
 from matchengine.book.times import parse_time
@@ -48,13 +48,12 @@ _NO_HEADER: Final = bytes(ANSWER_HEADER_BYTES)
 class Replayer:
     """Replays a table on a book's engine.  The caller holds the book's lock."""
 
-    def __init__(self, calls: PlainCalls[Any]) -> None:
-        self._calls = calls
-        self._engine = calls.engine
-        self._prices = calls.prices
-        self._quantities = calls.quantities
-        self._decoder = calls.decoder
-        self._reporter = calls.reporter
+    def __init__(self, core: Core[Any]) -> None:
+        self._core = core
+        self._engine = core.engine
+        self._prices = core.prices
+        self._quantities = core.quantities
+        self._decoder = core.decoder
 
     def replay(
         self, first: Any, keywords: Mapping[str, Any], *, levels: object, until: object, ignore: Collection[str]
@@ -142,24 +141,24 @@ class Replayer:
             next_due = min(next_due, now + auction_ns, now - now % A_DAY + A_DAY)
             last_row = expiring[bisect_left(expiring, start)]
             after = bisect_right(times, next_due - 1, start + 1, last_row + 1)
-            if self._reporter is None:
+            if self._core.reporter is None:
                 parts.append(runner.run(start, after))
             else:
-                parts.append(self._run_and_report(runner, rows, start, after, self._reporter))
+                parts.append(self._run_and_report(runner, rows, start, after))
             start = after
         # Most batches are one stretch, and copying their reports would slow a replay by a tenth.
         return parts[0] if len(parts) == 1 else bytearray().join(parts)
 
-    def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int, reporter: Reporter) -> bytearray:
+    def _run_and_report(self, runner: RowRunner, rows: Rows, start: int, end: int) -> bytearray:
         reports = bytearray()
         for row, time in enumerate(rows.times[start:end].tolist(), start):
             answer = runner.run(row, row + 1)
             reports += answer
             if rows.attributes is not None and rows.attributes[row]:
                 (command,) = unpack_commands(rows.attributes[row] + rows.commands[row].tobytes())
-                reporter.add(_NO_HEADER + answer, time, command)
+                self._core.report(_NO_HEADER + answer, time, stop_stated_in(command))
             else:
-                self._calls.report(_NO_HEADER + answer, time)
+                self._core.report(_NO_HEADER + answer, time)
         return reports
 
     def _named(self, commands: Array) -> Array:
@@ -171,14 +170,14 @@ class Replayer:
         if count := int(is_unnamed.sum()):
             # Copy raw bytes: NumPy would copy the records field by field, which is several times slower.
             commands = commands.view(np.uint8).copy().view(commands.dtype)
-            first_name = np.uint64(self._calls.last_unnamed + 1)
+            first_name = np.uint64(self._core.last_unnamed + 1)
             commands["cl_ord_id"][is_unnamed] = np.arange(count, dtype=np.uint64) + first_name
-            self._calls.last_unnamed += count
+            self._core.last_unnamed += count
         return commands
 
     def _advance_to(self, time: int, next_row: int, outcomes: _Outcomes) -> bytearray:
         """Advance the clock, and return the reports of the events with trades, as reports of ``next_row``."""
-        packed, trades = clock.advance(self._calls, time)
+        packed, trades = clock.advance(self._core, time)
         reports = bytearray(packed)
         if trades:
             np.frombuffer(reports, REPORT)["command"] = next_row

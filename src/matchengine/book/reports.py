@@ -5,7 +5,7 @@ these gaps by querying the engine.
 
 Rules of this file.  The last report about an open order shows the same state as ``OrderBook.order`` does.  The reporter
 must therefore get each command's response before the engine executes the next command.  ``fast_reading.pyx`` builds the
-same reports for responses that involve no stop.
+same reports.
 """
 
 from __future__ import annotations
@@ -33,26 +33,24 @@ class Reporter:
         #: The last reported stop price of each untriggered stop, in ticks, by order id.
         self.stops: dict[int, int] = {}
         #: The order ids of the trailing stops among them.
-        self._trailing: set[int] = set()
+        self.trailing: set[int] = set()
 
-    def add(self, answer: bytes, time: int, command: CommandRecord | None = None) -> None:
+    def add(self, answer: bytes, time: int, stated_stop: int = 0) -> None:
         """Turn the engine's response to one command, or to one advance of the clock, into reports.
 
-        ``answer`` may be empty.  ``command`` supplies the stop price, which the engine no longer has if the stop was
-        triggered at once.
+        ``answer`` may be empty.  ``stated_stop`` is the command's stop price, which the engine no longer has if the
+        stop was triggered at once.
         """
-        given = command.attributes if command else None
-        stop = given.stop_price if given and not given.trail else 0
         records = [*filter(_is_about_order, unpack_reports(answer[ANSWER_HEADER_BYTES:]))]
         fills = [each for each in records if each.exec_type == ExecType.TRADE]
         pairs = zip(fills[0::2], fills[1::2], strict=True)
         trades = {taker.trade_id: read_trade(self._decoder, taker, maker, time) for taker, maker in pairs}
         for record in records:
             if record.exec_type in _SETS_STOP:
-                self._note_stop(record.order_id, stop)
+                self._note_stop(record.order_id, stated_stop)
             if record.exec_type == ExecType.TRIGGERED or not record.leaves_qty:
                 self.stops.pop(record.order_id, None)
-                self._trailing.discard(record.order_id)
+                self.trailing.discard(record.order_id)
             trade = trades.get(record.trade_id)
             reason = REASON_NAMES[record.reason]
             self.untaken.append(Report(self._order(record), REPORT_TYPES[record.exec_type], trade, time, reason))
@@ -67,7 +65,7 @@ class Reporter:
     def _note_stop(self, order_id: int, stated: int = 0) -> None:
         found = self._engine.order_by_id(order_id)
         if found and found.trail:
-            self._trailing.add(order_id)
+            self.trailing.add(order_id)
         if stop := (found and found.stop_price) or stated:
             self.stops[order_id] = stop
 
@@ -91,7 +89,7 @@ class Reporter:
 
     def report_moved_stops(self, time: int) -> None:
         """Report the trailing stops that trades have moved."""
-        for found in filter(None, map(self._engine.order_by_id, sorted(self._trailing))):
+        for found in filter(None, map(self._engine.order_by_id, sorted(self.trailing))):
             # After Ctrl-C in ``add``, a stop may be missing from ``stops``, or be triggered already.
             if found.stop_price and found.stop_price != self.stops.get(found.order_id):
                 self.stops[found.order_id] = found.stop_price
@@ -129,6 +127,12 @@ class Reporter:
         self.untaken = [Report(*fields) for fields in state["reports"]]
         for order_id in state["stops"]:
             self._note_stop(order_id)
+
+
+def stop_stated_in(command: CommandRecord) -> int:
+    """The command's stop price, or 0.  For a trailing stop, that field holds the distance instead."""
+    given = command.attributes
+    return given.stop_price if given and not given.trail else 0
 
 
 def _is_about_order(record: ReportRecord) -> bool:

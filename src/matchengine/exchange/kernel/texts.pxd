@@ -59,6 +59,37 @@ cdef inline int add(State* state, const char* records, uint32_t count) except -1
     return 0
 
 
+cdef inline int add_one(
+    State* state, uint32_t account, uint64_t number, const char* characters, size_t size
+) except -1:
+    """:func:`add` and :func:`forget`, for one text that :func:`number_of` has hashed already."""
+    reserve_rows(&state.pools.texts, 1)
+    grow_index(&state.texts_by_name, &state.pools.texts)
+    cdef uint32_t slot = take_row(&state.pools.texts)
+    cdef Text* text = text_at(state, slot)
+    _fill(text, account, characters, size)
+    text.number = number
+    _enter(state, slot)
+    forget(state, 1)
+    return 0
+
+
+cdef inline uint64_t number_of(const char* characters, Py_ssize_t size) noexcept:
+    """The number for a client id, or 0 if the id is not valid."""
+    if not _is_printable(characters, size):
+        return 0
+    cdef uint64_t number = _own_number(characters, size)
+    if number:
+        return number
+    cdef Text text
+    cdef blake2b.Messages messages
+    _fill(&text, 0, characters, size)
+    memset(&messages, 0, sizeof(messages))
+    _put_in_lane(&messages, 0, &text)
+    blake2b.digest(&messages)
+    return _hashed_number(&messages, 0)
+
+
 cdef inline void forget(State* state, int64_t added) noexcept:
     """Drop the oldest texts beyond REMEMBERED, but for those of open orders, which become the newest."""
     # Twice as many as have come, so that this ends soon, and gets on even if most are open.
@@ -98,30 +129,41 @@ cdef inline const char* _read(Text* text, const char* record) noexcept:
     """Returns the next record."""
     cdef const TextHeader* header = <const TextHeader*> record
     cdef const char* characters = record + sizeof(TextHeader)
-    cdef size_t size = header.size, at
-    text.account, text.size = header.account, size
+    _fill(text, header.account, characters, header.size)
+    return characters + header.size
+
+
+cdef inline void _fill(Text* text, uint32_t account, const char* characters, size_t size) noexcept:
+    cdef size_t at
+    text.account, text.size = account, size
     memset(text.characters, 0, sizeof(text.characters))
     # For one copy of this size, GCC chooses an instruction that is slow to start.
     for at in range(size // 8):
         memcpy(text.characters + 8 * at, characters + 8 * at, 8)
     memcpy(text.characters + (size & ~7), characters + (size & ~7), size & 7)
-    return characters + size
 
 
 cdef inline void _give_numbers(State* state, const uint32_t* slots, int count) noexcept:
     """Hash the first LANES texts, or all if there are fewer."""
     cdef blake2b.Messages messages
-    cdef const Text* text
-    cdef int lane, word
+    cdef int lane
     for lane in range(blake2b.LANES):
-        text = text_at(state, slots[lane] if lane < count else 0)
-        messages.sizes[lane] = text.size
-        for word in range(blake2b.WORDS):
-            messages.words[word][lane] = (<const uint64_t*> text.characters)[word]
+        _put_in_lane(&messages, lane, text_at(state, slots[lane] if lane < count else 0))
     blake2b.digest(&messages)
     for lane in range(min(count, blake2b.LANES)):
-        text_at(state, slots[lane]).number = messages.digests[lane] | 1ULL << 63
+        text_at(state, slots[lane]).number = _hashed_number(&messages, lane)
         fetch_bucket(&state.texts_by_name, _code(state, slots[lane]))
+
+
+cdef inline void _put_in_lane(blake2b.Messages* messages, int lane, const Text* text) noexcept:
+    cdef int word
+    messages.sizes[lane] = text.size
+    for word in range(blake2b.WORDS):
+        messages.words[word][lane] = (<const uint64_t*> text.characters)[word]
+
+
+cdef inline uint64_t _hashed_number(const blake2b.Messages* messages, int lane) noexcept:
+    return messages.digests[lane] | 1ULL << 63
 
 
 cdef inline uint32_t _code(const State* state, uint32_t slot) noexcept:
@@ -164,25 +206,36 @@ cdef inline void _unlink(State* state, uint32_t slot) noexcept:
 
 
 cdef inline bint _is_text(const char* characters, Py_ssize_t size) noexcept:
-    """Whether it is printable ASCII without spaces, and not a decimal number below 2^63, which is its own id."""
+    return _is_printable(characters, size) and not _own_number(characters, size)
+
+
+cdef inline bint _is_printable(const char* characters, Py_ssize_t size) noexcept:
+    """Whether an id is 1 to MAX_TEXT_ID characters of printable ASCII without spaces."""
     cdef bint is_printable = 1 <= size <= MAX_TEXT_ID
-    cdef uint64_t number = 0
     cdef Py_ssize_t at
     for at in range(size // 8):
         is_printable &= _is_printable_word((<const Word*> characters)[at].value)
     for at in range(size & ~7, size):
         is_printable &= <unsigned char> (characters[at] - c'!') <= c'~' - c'!'
+    return is_printable
+
+
+cdef inline uint64_t _own_number(const char* characters, Py_ssize_t size) noexcept:
+    """The value of a printable id that is a decimal number below 2^63, which is not hashed.  Any other id gives 0."""
+    cdef uint64_t number = 0
+    cdef Py_ssize_t at
     # Not with zeros in front: 007 and 7 are two texts.  With 20 digits a number is too large.
-    if not is_printable or characters[0] == c'0' or size > 19:
-        return is_printable
+    if characters[0] == c'0' or size > 19:
+        return 0
     for at in range(size):
         if not c'0' <= characters[at] <= c'9':
-            return True
+            return 0
         number = 10 * number + (characters[at] - c'0')
-    return number > INT64_MAX
+    return number if number <= <uint64_t> INT64_MAX else 0
 
 
 cdef inline bint _is_printable_word(uint64_t word) noexcept:
-    """Any other byte has its highest bit set: by itself, after a subtraction of "!", or after an addition of 1."""
+    """Whether all eight bytes are printable ASCII without a space."""
+    # Any other byte has its highest bit set: by itself, after a subtraction of "!", or after an addition of 1.
     cdef uint64_t ones = 0x0101010101010101ULL
     return not (word | word - ones * c'!' | word + ones) & ones << 7

@@ -1,11 +1,10 @@
-"""The state of an order book, and its frequent calls in plain Python.
+"""The state of an order book, and the steps that its calls share, in plain Python.
 
 A book must work without the compiled modules, and give the same results and errors with them.  All validation and all
-error messages are therefore on this path.
+error messages are therefore on this path.  ``fast_core.pyx`` extends it for an engine that runs on the kernel.
 
-Rules of this file.  All arguments are checked before the engine sees any of them.  Each call holds the lock while it
-uses the engine.  ``fast_calls.pyx`` overrides the calls with a compiled fast path, and falls back to these methods
-unless all arguments are clearly valid.
+Rules of this file.  All arguments are checked before the engine sees any of them.  The lock is held while the engine is
+used.
 """
 
 from __future__ import annotations
@@ -13,32 +12,29 @@ from __future__ import annotations
 import operator
 import threading
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from functools import partial
-from typing import Any, Final, Generic, Self, SupportsIndex, cast
+from typing import Any, Generic, Self, SupportsIndex, cast
 
 from msgspec import structs
 
 from matchengine.book import plain_answers
-from matchengine.book.arguments import MAX_ACCOUNT, SIDES, parse_client_id, parse_whole
+from matchengine.book.arguments import MAX_ACCOUNT, parse_client_id, parse_whole
 from matchengine.book.commands import INSTRUMENT, Commands
 from matchengine.book.plain_answers import Decoder
-from matchengine.book.records import Depth, Order, PriceLevel, Trade, Value
-from matchengine.book.reports import Reporter
+from matchengine.book.records import Order, Trade, Value
+from matchengine.book.reports import Reporter, stop_stated_in
 from matchengine.book.scales import Number, shared_scale, shown
 from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, CommandRecord, pack_batch
 from matchengine.exchange.layout import KIND_ORDERS, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.queries import Level, OpenOrder
-from matchengine.exchange.types import MAX_INT64, CommandType, OrdType
-from matchengine.venue.client.order_constants import BUY, SELL
-
-_CANCEL: Final = CommandRecord(CommandType.CANCEL)
+from matchengine.exchange.queries import OpenOrder
+from matchengine.exchange.types import MAX_INT64, OrdType
 
 
-class PlainCalls(Generic[Value]):
-    """The engine of one book, with its lock.  The calls are documented in ``OrderBook``."""
+class Core(Generic[Value]):
+    """The engine of one book, with its clock, its reporter and its lock."""
 
     def __init__(
         self,
@@ -80,37 +76,9 @@ class PlainCalls(Generic[Value]):
             self.reporter = Reporter(self.engine, self.decoder)
             self.reporter.find_stops()
 
-    # --- new orders ------------------------------------------------------------------------
+    # --- steps that take the lock ----------------------------------------------------------
 
-    def limit(
-        self,
-        side: SupportsIndex | str,
-        quantity: Number | None,
-        price: Number | None,
-        account: SupportsIndex,
-        cl_ord_id: SupportsIndex | str | None,
-        terms: Mapping[str, Any],
-        /,
-    ) -> Order[Value]:
-        """See ``OrderBook.limit``."""
-        # Accept any number that equals a side, such as 1.0 from a row of floats.
-        with suppress(KeyError, TypeError, ValueError):
-            side = SIDES[side]
-        return self._place(OrdType.LIMIT, side, quantity, price, account, cl_ord_id, terms)
-
-    def market(
-        self,
-        side: SupportsIndex | str,
-        quantity: Number | None,
-        account: SupportsIndex,
-        cl_ord_id: SupportsIndex | str | None,
-        terms: Mapping[str, Any],
-        /,
-    ) -> Order[Value]:
-        """See ``OrderBook.market``."""
-        return self._place(OrdType.MARKET, side, quantity, None, account, cl_ord_id, terms)
-
-    def _place(
+    def place(
         self,
         ord_type: OrdType,
         side: SupportsIndex | str,
@@ -120,6 +88,7 @@ class PlainCalls(Generic[Value]):
         cl_ord_id: SupportsIndex | str | None,
         terms: Mapping[str, Any],
     ) -> Order[Value]:
+        """Validate and execute a new order."""
         # Validate before taking the lock, because converting a caller's own number type may call back into the book.
         account = parse_whole("account", account, highest=MAX_ACCOUNT)
         partner = terms.get("partner")
@@ -134,61 +103,13 @@ class PlainCalls(Generic[Value]):
                 self.last_unnamed = name = self.last_unnamed + 1
             return self._send(structs.replace(command, account=account, cl_ord_id=name), cl_ord_id)
 
-    # --- cancels and amendments ------------------------------------------------------------
-
-    def cancel(self, order: object, order_id: object, cl_ord_id: object, account: object, /) -> Order[Value]:
-        """See ``OrderBook.cancel``."""
+    def best_ticks(self) -> tuple[int, int]:
+        """The best bid and the best ask; 0 for an empty side."""
         with self.lock:
-            return self._amend(self.find(order, order_id, cl_ord_id, account), _CANCEL)
+            bids, asks = self.engine.depth(INSTRUMENT, 1)
+        return bids[0][0] if bids else 0, asks[0][0] if asks else 0
 
-    def reduce(
-        self, order: object, order_id: object, cl_ord_id: object, account: object, quantity: Number, /
-    ) -> Order[Value]:
-        """See ``OrderBook.reduce``."""
-        command = CommandRecord(CommandType.REDUCE, quantity=self.quantities.count("quantity", quantity))
-        with self.lock:
-            return self._amend(self.find(order, order_id, cl_ord_id, account), command)
-
-    def replace(
-        self,
-        order: object,
-        order_id: object,
-        cl_ord_id: object,
-        account: object,
-        quantity: Number | None,
-        price: Number | None,
-        stop_price: Number | None,
-        new_cl_ord_id: SupportsIndex | str | None,
-        quantity_is_leaves: bool,
-        lose_place: bool,
-        post_only: bool | None,
-        self_trade: object,
-        /,
-    ) -> Order[Value]:
-        """See ``OrderBook.replace``."""
-        command = self.commands.replacement(
-            quantity=quantity,
-            price=price,
-            stop_price=stop_price,
-            quantity_is_leaves=quantity_is_leaves,
-            lose_place=lose_place,
-            post_only=post_only,
-            self_trade=self_trade,
-        )
-        if new_cl_ord_id is not None:
-            command = structs.replace(command, cl_ord_id=parse_client_id("new_cl_ord_id", new_cl_ord_id))
-        with self.lock:
-            return self._amend(self.find(order, order_id, cl_ord_id, account), command, new_cl_ord_id)
-
-    def _amend(
-        self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None = None
-    ) -> Order[Value]:
-        if found is None:
-            return self.decoder.unknown_order()
-        command = structs.replace(command, account=found.account, orig_cl_ord_id=found.cl_ord_id)
-        return self._send(command, new_cl_ord_id)
-
-    # --- the engine, for a caller that holds the lock --------------------------------------
+    # --- steps for a caller that holds the lock --------------------------------------------
 
     def find(self, order: object, order_id: object, cl_ord_id: object, account: object) -> OpenOrder | None:
         """The open order that a call's arguments identify, or None."""
@@ -207,19 +128,23 @@ class PlainCalls(Generic[Value]):
         name = parse_client_id("cl_ord_id", cl_ord_id)
         return self.engine.order(parse_whole("account", account, highest=MAX_ACCOUNT), name)
 
+    def amend(
+        self, found: OpenOrder | None, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None = None
+    ) -> Order[Value]:
+        """Execute a cancel, a reduction or a replacement for the result of :meth:`find`."""
+        if found is None:
+            return self.decoder.unknown_order()
+        command = structs.replace(command, account=found.account, orig_cl_ord_id=found.cl_ord_id)
+        return self._send(command, new_cl_ord_id)
+
     def _send(self, command: CommandRecord, new_cl_ord_id: SupportsIndex | str | None) -> Order[Value]:
         text = b""
         if isinstance(new_cl_ord_id, str) and command.cl_ord_id >= FIRST_TEXT:
             text = pack_text(command.account, new_cl_ord_id)
         answer = self.execute(command.pack(), text)
         if self.reporter:
-            self.reporter.add(answer, self.time, command)
-        order = self.read_order(answer)
-        # The engine's reports carry no stop price, so query the order for it.
-        found = self.engine.order_by_id(order.order_id) if order.remaining else None
-        if found and found.stop_price:
-            return structs.replace(order, stop_price=self.price_values[found.stop_price])
-        return order
+            self.report(answer, self.time, stop_stated_in(command))
+        return self.read_order(answer)
 
     def execute(self, records: bytes, text: bytes, /) -> bytes:
         """Execute one command's records, and return the response.  ``text`` registers a string client id, if any."""
@@ -249,62 +174,22 @@ class PlainCalls(Generic[Value]):
 
     def read_order(self, answer: bytes, /) -> Order[Value]:
         """The order that a response refers to, with all trades in the response."""
-        return plain_answers.read_order(self.decoder, answer, self.time)
+        order: Order[Value] = plain_answers.read_order(self.decoder, answer, self.time)
+        # The engine's reports carry no stop price, so query the order for it.
+        found = self.engine.order_by_id(order.order_id) if order.remaining else None
+        if found and found.stop_price:
+            return structs.replace(order, stop_price=self.price_values[found.stop_price])
+        return order
 
-    def report(self, answer: bytes, time: int, /) -> None:
-        """Pass a response to the reporter, which must exist.  The command must not have set a stop price."""
-        cast("Reporter", self.reporter).add(answer, time)
+    def report(self, answer: bytes, time: int, stated_stop: int = 0, /) -> None:
+        """Pass a response to the reporter, which must exist."""
+        cast("Reporter", self.reporter).add(answer, time, stated_stop)
 
     def trades_in(self, answer: bytes) -> tuple[Trade[Value], ...]:
         """Return the trades in a response that concerns no single order, and pass it to the reporter, if any."""
         if self.reporter:
-            self.reporter.add(answer, self.time)
+            self.report(answer, self.time)
         return self.read_order(answer).trades if len(answer) > ANSWER_HEADER_BYTES else ()
-
-    # --- queries ---------------------------------------------------------------------------
-
-    @property
-    def best_bid(self) -> Value | None:
-        """See ``OrderBook.best_bid``."""
-        bid, _ = self._best_ticks()
-        return self.price_values[bid] if bid else None
-
-    @property
-    def best_ask(self) -> Value | None:
-        """See ``OrderBook.best_ask``."""
-        _, ask = self._best_ticks()
-        return self.price_values[ask] if ask else None
-
-    @property
-    def spread(self) -> Value | None:
-        """See ``OrderBook.spread``."""
-        bid, ask = self._best_ticks()
-        return self.price_values[ask - bid] if bid and ask else None
-
-    @property
-    def midpoint(self) -> Value | None:
-        """See ``OrderBook.midpoint``."""
-        bid, ask = self._best_ticks()
-        values: dict[int, Value] = self.half_ticks.results(floats=self.decoder.has_floats)
-        return values[bid + ask] if bid and ask else None
-
-    def _best_ticks(self) -> tuple[int, int]:
-        with self.lock:
-            bids, asks = self.engine.depth(INSTRUMENT, 1)
-        return bids[0][0] if bids else 0, asks[0][0] if asks else 0
-
-    def depth(self, levels: SupportsIndex | None, /) -> Depth[Value]:
-        """See ``OrderBook.depth``."""
-        most = MAX_INT64 if levels is None else parse_whole("levels", levels, lowest=1)
-        with self.lock:
-            bids, asks = self.engine.depth(INSTRUMENT, most)
-        return Depth(self._price_levels(BUY, bids), self._price_levels(SELL, asks))
-
-    def _price_levels(self, side: int, levels: list[Level]) -> list[PriceLevel[Value]]:
-        return [
-            PriceLevel(side, self.price_values[ticks], self.quantity_values[lots], orders)
-            for ticks, lots, orders in levels
-        ]
 
 
 def _oco_leg(partner: Order[Any] | SupportsIndex | str | None, account: int) -> int:
