@@ -9,6 +9,7 @@ import json
 import pickle
 import pydoc
 import signal
+import subprocess
 import sys
 import threading
 import weakref
@@ -227,6 +228,18 @@ def test_a_subclass_may_derive_a_property():
     book = Mine()
     book.best_bid = 5
     assert (book.best_bid, book.best_ask) == (5, "mine")
+    assert copy.deepcopy(Mine.best_ask).__get__(book) == "mine"
+    assert copy.copy(OrderBook.best_bid).__get__(book) == 5
+
+
+def test_a_changed_default_counts():
+    program = """
+from matchengine import OrderBook
+OrderBook.limit.__kwdefaults__ = {"account": 7, "cl_ord_id": None}
+print(OrderBook().limit("buy", 1, 1).account)
+"""
+    # The method stays uncompiled afterwards, so this needs a process of its own.
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).strip() == "7"
 
 
 @pytest.mark.parametrize(

@@ -100,7 +100,7 @@ cdef class Commands:
             return self.lots.of(argument(given, ARG_QUANTITY))
         try:
             return self.plain.size(argument(given, ARG_QUANTITY), argument(given, ARG_AMOUNT))
-        except (TypeError, ValueError):
+        except Exception:
             return UNCLEAR
 
     cdef bint _fill_attributes(self, Attributes* attributes, const Arguments* given) except -1:
@@ -154,7 +154,7 @@ cdef class Commands:
         if is_given(given, ARG_PEG_OFFSET):
             try:
                 attributes.peg_offset = self.plain.peg_offset(argument(given, ARG_PEG_OFFSET))
-            except (TypeError, ValueError):
+            except Exception:
                 return False
         return peg != UNCLEAR and _fill_flag(&attributes.peg, FLOATING, argument(given, ARG_FLOATING))
 
@@ -222,6 +222,7 @@ cdef inline bint _fill_client_id(Command* command, value) except -1:
 cdef inline bint _fill_partner(Attributes* attributes, partner) except -1:
     if partner is None:
         return True
+    # No order has the id FIRST_TEXT, so the kernel rejects the new order unless the caller finds the leg open.
     attributes.oco_leg = FIRST_TEXT if type(partner) is Order else _client_id_of(partner)
     return attributes.oco_leg != 0
 
@@ -263,7 +264,7 @@ cdef int64_t time_of(value) except? -2:
         return whole
     try:
         return whole_of(time_as_number("", value))
-    except (TypeError, ValueError):
+    except Exception:
         return UNCLEAR
 
 

@@ -47,6 +47,7 @@ cdef class CompiledCore:
             text = text_of(new_cl_ord_id)
             characters = PyUnicode_AsUTF8AndSize(text, &size)
             texts.add_one(&self.kernel.state, request.command.account, request.command.cl_ord_id, characters, size)
+        # The attribute record has the size of a command, and lies directly before it.
         self.kernel.run(&request.command - has_attributes, 1 + has_attributes, self.time, &reports)
         cdef int64_t stated_stop = 0 if request.attributes.trail else request.attributes.stop_price
         trades = self.read_trades(reports, self.time, stated_stop)

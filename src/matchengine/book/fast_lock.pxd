@@ -23,7 +23,7 @@ cdef class Lock:
         return 0
 
     cdef inline int wait_until_free(self) except -1:
-        """For a read that runs no Python code: the GIL keeps the next holder from starting before the read is done."""
+        """For a short read without the lock.  The GIL keeps the next holder from starting until Python code runs."""
         if self.is_held:
             self._wait()
             self.release()

@@ -78,6 +78,9 @@ cdef class Method:
 
     def __setattr__(self, name, value):
         setattr(self.plain, name, value)
+        # The compiled call would no longer be the same as the Python method.
+        if name in ("__code__", "__defaults__", "__kwdefaults__"):
+            self.call = _decline
 
     def __delattr__(self, name):
         delattr(self.plain, name)
@@ -122,6 +125,10 @@ cdef class Method:
         return PARAMETERS.index(<object> name) if is_known else -1
 
 
+cdef object _decline(CompiledCore core, const Arguments* given):
+    return DECLINED
+
+
 cdef inline object _try(Call call, PyObject* book, const Arguments* given):
     if not PyObject_TypeCheck(<object> book, <PyTypeObject*> book_type):
         return DECLINED
@@ -140,11 +147,15 @@ cdef object _vectorcall(method, PyObject** values, size_t flagged_count, PyObjec
 
 
 class CompiledProperty(property):
-    # A copy, such as ``getter`` makes, has no method.
-    __slots__ = ("__dict__", "method")
+    # ``property`` puts the docstring into the dict.  A derived property, such as ``getter`` makes, has no method.
+    __slots__ = ("__dict__", "_method")
+
+    def __reduce__(self):
+        # cloudpickle copies the properties of a subclass, and knows only Python's own type.
+        return property, (self.fget, self.fset, self.fdel, self.__doc__)
 
 
-cdef Py_ssize_t METHOD_SLOT = slots_of(CompiledProperty)["method"]
+cdef Py_ssize_t METHOD_SLOT = slots_of(CompiledProperty)["_method"]
 
 
 cdef object _get_property(member, PyObject* book, PyObject* kind):
@@ -192,7 +203,7 @@ cdef int compile_member(str name, Call call) except -1:
     if isinstance(plain, property):
         member = CompiledProperty(plain.fget)
         member.__set_name__(book_type, name)
-        member.method = _new_method(plain.fget, call)
+        member._method = _new_method(plain.fget, call)
     else:
         member = _new_method(plain, call)
     setattr(book_type, name, member)

@@ -46,7 +46,7 @@ def as_number(field: str, value: Any) -> Any:
 
 
 def _pandas_nanoseconds(value: Any) -> int:
-    """The nanoseconds of a Timestamp or Timedelta, which is finer than Python's own types.  Otherwise 0."""
+    """The nanoseconds of a Timestamp or Timedelta; 0 for Python's own types, and if they do not fit into 64 bits."""
     try:
         return value.value if hasattr(value, "to_numpy") else 0
     except OverflowError:
