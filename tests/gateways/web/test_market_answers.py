@@ -1,7 +1,10 @@
 """Markets and their streams as clients of Binance read them."""
 
+from itertools import permutations
+
 import pytest
 
+from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.gateways.web.market.market_answers import best_prices, pairs
 from matchengine.gateways.web.market.markets import market_of
 from matchengine.gateways.web.market.stream_names import names_in, parse_stream
@@ -86,6 +89,23 @@ def test_an_empty_side_has_the_decimals_of_the_other():
 
 def test_a_symbol_in_an_address_may_have_any_character():
     assert names_in("btc/eur@trade/a@b@depth@100ms//0") == ["btc/eur@trade", "a@b@depth@100ms", "0"]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param("0a" * 32, id="a listen key"),
+        pytest.param("0a" * 32 + "@ACCOUNT_UPDATE", id="a listen key with an event"),
+        pytest.param("pQ9" * 20, id="a listen key from elsewhere"),
+        pytest.param("a/".ljust(MAX_SYMBOL_BYTES, "b") + "_perpetual@continuousKline_1m", id="the longest symbol"),
+        "!bookTicker",
+        "!contractInfo",
+        "!markPrice@arr@1s",
+    ],
+)
+def test_a_name_stays_apart_from_its_neighbours_in_an_address(name):
+    for names in permutations([name, "1b" * 32, "btcusdt@ticker", "btc/eur@depth@100ms"]):
+        assert names_in("/".join(names)) == [*names]
 
 
 @pytest.mark.parametrize(

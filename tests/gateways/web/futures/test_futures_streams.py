@@ -95,6 +95,14 @@ def test_user_data_is_named_and_selected_on_request_and_silent_on_other_paths(ve
         assert old() == misplaced() == mistyped() == []
 
 
+@pytest.mark.parametrize("path", ["/ws/", "/stream?streams=", "/public/ws/", "/public/stream?streams="])
+def test_a_misplaced_listen_key_does_not_silence_the_stream_after_it(venue, path):
+    with connect(venue.url.replace("http", "ws", 1) + f"{path}{'0a' * 32}/btcusdt@bookTicker", proxy=None) as socket:
+        socket.send(json.dumps({"method": "LIST_SUBSCRIPTIONS", "id": 1}))
+        replies = (json.loads(message) for message in socket)
+        assert "btcusdt@bookTicker" in next(each["result"] for each in replies if "result" in each)
+
+
 def test_the_user_data_of_spot_shows_only_the_transfer(venue, bot):
     with connect(venue.url.replace("http", "ws", 1) + "/ws-api/v3", proxy=None) as socket:
         socket.send(json.dumps({"method": "userDataStream.subscribe.signature", "params": signed_params(bot.key)}))

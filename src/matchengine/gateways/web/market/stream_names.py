@@ -46,11 +46,15 @@ SLOW: Final = "@1000ms"
 _OF_ALL_MARKETS: Final = {
     f"!{stream}@arr{pace}": stream for stream in ("miniTicker", *_ROLLING) for pace in ("", "@1000ms", "@3000ms")
 }
+#: The most characters that a symbol takes in a stream's name.  A listen key is longer.
+_LONGEST_SYMBOL: Final = 32 + len("_perpetual")
+#: A stream of one symbol, or else anything up to the next slash, such as a listen key or ``!bookTicker``.
+_NAME: Final = re.compile(rf"(?![/!])[^@]{{1,{_LONGEST_SYMBOL}}}@[^/]*|[^/]+")
 
 
 def names_in(address: str) -> list[str]:
     """The names of streams in an address.  A slash separates them, unless it is part of a symbol."""
-    return re.findall(r"[^/][^@]*(?:@[^/]*)?", address)
+    return _NAME.findall(address)
 
 
 def parse_stream(name: str) -> StreamName:
