@@ -42,8 +42,64 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 # --- commands --------------------------------------------------------------------------------
 
 
+class OptionGroup(NamedTuple):
+    """Options that many commands share, and a command that has them in their usual form."""
+
+    options: tuple[str, ...]
+    command: str
+
+
+OPTION_GROUPS = {
+    "Connection": OptionGroup(("--addresses", "--tls"), "cancel"),
+    "Account": OptionGroup(("--account",), "cancel"),
+    "Period": OptionGroup(("--from", "--to"), "movements"),
+    "Venue": OptionGroup(("--file",), "test halt"),
+    "JSON": OptionGroup(("--json",), "cancel"),
+    "CSV": OptionGroup(("--csv",), "movements"),
+}
+COMMON_OPTIONS = """## Common options
+
+Each command names the groups that it takes. If an option has another meaning or default there, the command lists it.
+
+"""
+
+
 def command_line() -> str:
-    """Every command with its options, as its ``--help`` has them."""
+    """Every command with its options.  Those that many commands share are listed once."""
+    introduction, *sections = re.split(r"^(?=#+ matchengine )", help_texts(), flags=re.MULTILINE)
+    groups = {name: usual_entries(group, sections) for name, group in OPTION_GROUPS.items()}
+    listed = [f"### {name}\n\n{''.join(entries)}\n" for name, entries in groups.items()]
+    return "".join([introduction, COMMON_OPTIONS, *listed, *(with_groups(section, groups) for section in sections)])
+
+
+def option_entries(section: str) -> dict[str, str]:
+    """The list item of each option in a command's section, by the option's first name."""
+    entries = re.finditer(r"^\* `(--[\w-]+).*\n(?: +.*\n)*", section, re.MULTILINE)
+    return {entry[1]: entry[0] for entry in entries}
+
+
+def usual_entries(group: OptionGroup, sections: Iterable[str]) -> list[str]:
+    """The list items of a group's options."""
+    (section,) = (each for each in sections if each.lstrip("# ").startswith(f"matchengine {group.command}\n"))
+    return [option_entries(section)[option] for option in group.options]
+
+
+def with_groups(section: str, groups: dict[str, list[str]]) -> str:
+    """A command's section, with a link in place of each group whose list items it has word for word."""
+    own = set(option_entries(section).values())
+    taken = [name for name, entries in groups.items() if own.issuperset(entries)]
+    if not taken:
+        return section
+    for name in taken:
+        for entry in groups[name]:
+            section = section.replace(entry, "")
+    without_empty_list = section.rstrip().removesuffix("**Parameters**:").rstrip()
+    links = ", ".join(f"[{name}](#{name.lower()})" for name in taken)
+    return f"{without_empty_list}\n\n**Common options**: {links}\n\n"
+
+
+def help_texts() -> str:
+    """Every command with all its options, as its ``--help`` has them."""
     import_commands()
     text = app.generate_docs().replace("# matchengine\n", "# Command line\n", 1)
     # Unlike --help, cyclopts does not pass the program's rule for defaults on to the commands within a group.

@@ -38,6 +38,29 @@ def test_every_command_is_described():
     assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
 
 
+def command_sections(text):
+    return re.split(r"^#+ matchengine ", text, flags=re.MULTILINE)
+
+
+@pytest.mark.ci
+def test_a_commands_own_options_and_its_groups_are_those_of_its_help():
+    introduction, *sections = command_sections(pages.command_line())
+    _, *helps = command_sections(pages.help_texts())
+    groups = dict(re.findall(r"^### (\w+)\n([^#]+)", introduction, re.MULTILINE))
+    taken = [re.findall(r"\[(\w+)\]\(#\w+\)", section) for section in sections]
+    for section, names, help_text in zip(sections, taken, helps, strict=True):
+        expanded = section + "".join(groups[name] for name in names)
+        assert pages.option_entries(expanded) == pages.option_entries(help_text)
+    assert [name for name in pages.OPTION_GROUPS if sum(name in names for names in taken) < 5] == []
+
+
+@pytest.mark.parametrize("own", ["* `--b`: B. *[default: 2]*\n", "* `--b`: B.\n    And more.\n", ""])
+def test_a_command_that_differs_from_a_group_keeps_its_options(own):
+    groups = {"Pair": ["* `--a`: A.\n", "* `--b`: B.\n"], "Single": ["* `--c`: C.\n"]}
+    kept = f"**Parameters**:\n\n* `--a`: A.\n{own}"
+    assert pages.with_groups(f"{kept}* `--c`: C.\n\n", groups) == f"{kept}\n**Common options**: [Single](#single)\n\n"
+
+
 def test_each_usage_line_begins_with_its_command_and_has_only_its_options():
     page = (ROOT / "docs/generated/commands.md").read_text(encoding="utf-8")
     usages = re.findall(r"^#+ (matchengine .+)\n+```console\n(.+)$", page, re.MULTILINE)
