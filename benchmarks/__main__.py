@@ -42,14 +42,13 @@ from benchmarks import (
 )
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
-from benchmarks.pages import BESIDE, comparison, missing_figures, rewrite, table
+from benchmarks.pages import comparison, missing_figures, rewrite, table
 from benchmarks.releases import earlier_release, this_version
 from benchmarks.rounds import MAX_BUSY_CORES, Record, busy_cores, measure
 from matchengine.cli.loop import run
 from matchengine.replication.host.run_node import calm_the_collector
 
 #: A part is an asynchronous generator of (row, {column: figure} or a reason), and has a block of its name in a page.
-#: Its comparison with an earlier release has the block beside_NAME.
 GROUPS = {
     "main": {
         "order_book": order_books.beside_peers,
@@ -181,13 +180,9 @@ def _blocks(record: Record, parts: list[str]) -> dict[str, str]:
         with_flow = [part for part in repeated if part not in _WITHOUT_FLOW]
         blocks["conditions"] = _conditions(record, min(with_flow, key=record.count))
     for part in parts:
-        samples = record.samples(part)
-        conditions = _conditions(record, part)
         blocks[part] = _CHART if part == "latency" else _table(record, part)
         if not (has_main_group and part in repeated):
-            blocks[part] += f"\n\n{conditions}"
-        if compared := comparison(samples, this_version()):
-            blocks[BESIDE + part] = f"The part `{part}`:\n\n{compared}\n\n{conditions}"
+            blocks[part] += f"\n\n{_conditions(record, part)}"
     return blocks
 
 
@@ -204,11 +199,19 @@ def _write(record: Record, parts: list[str]) -> None:
         print(f"wrote the blocks {', '.join(blocks)}", file=sys.stderr)
 
 
-def _print(record: Record, part: str) -> None:
-    samples = record.samples(part)
-    print(f"{part}\n{_table(record, part)}\n")
-    if compared := comparison(samples, this_version()):
-        print(f"{compared}\n")
+def _compare(record: Record, parts: list[str]) -> None:
+    """Print the comparisons with the earlier release, and save them beside the samples."""
+    text = "".join(
+        f"The part `{part}`:\n\n{compared}\n\n{_conditions(record, part)}\n\n"
+        for part in parts
+        if (compared := comparison(record.samples(part), this_version()))
+    )
+    if not text:
+        return
+    print(text, end="")
+    path = record.path.with_suffix(".md")
+    path.write_text(text, encoding="utf-8")
+    print(f"saved the comparisons in {path}", file=sys.stderr)
 
 
 def main(arguments: list[str]) -> None:
@@ -244,7 +247,8 @@ def main(arguments: list[str]) -> None:
     failures = run(measure(plan, {part: PARTS[part] for part in options.parts}, options.rounds, record))
     finished = [part for part in options.parts if record.count(part) >= options.rounds]
     for part in finished:
-        _print(record, part)
+        print(f"{part}\n{_table(record, part)}\n")
+    _compare(record, finished)
     if options.write:
         _write(record, finished)
     if "latency" in finished:

@@ -22,8 +22,6 @@ _AT = " @ "
 
 PERFORMANCE = "docs/reference/performance.md"
 BENCHMARKS = "benchmarks/README.md"
-#: The name of a block that compares a part with an earlier release begins with this.
-BESIDE = "beside_"
 #: Each block has its place in one of these pages.
 PAGES = (PERFORMANCE, "docs/guides/scaling.md", BENCHMARKS, "README.md")
 
@@ -86,10 +84,7 @@ def missing_figures(samples: Samples) -> str:
 
 
 def comparison(samples: Samples, version: str) -> str:
-    """The medians of this version and of the earlier release with their ratio, or "" if no release was measured.
-
-    The table names both versions, so it stays true when later runs renew the other tables.
-    """
+    """The medians of this version and of the earlier release with their ratio, or "" if no release was measured."""
     lines = []
     release = ""
     for name, row in samples.items():
@@ -206,14 +201,9 @@ def _fill(texts: dict[str, str], name: str, block: str) -> None:
 
 
 def rewrite(root: Path, blocks: dict[str, str]) -> None:
-    """Write the blocks into their pages and renew the README's tables, or write nothing if a block has no place.
-
-    A part's first comparison is added at the end of the benchmarks' page, which so needs no empty places.
-    """
+    """Write the blocks into their pages and renew the README's tables, or write nothing if a block has no place."""
     texts = {page: (root / page).read_text(encoding="utf-8") for page in PAGES}
     for name, block in blocks.items():
-        if name.startswith(BESIDE) and _marker(name) not in texts[BENCHMARKS]:
-            texts[BENCHMARKS] += f"\n{_marker(name)}<!-- end -->\n"
         _fill(texts, name, block)
     # The README names this computer's cores, which must not label the figures of another computer.
     if "distance" in blocks or any(part in blocks for part, _ in HEADLINES.values()):

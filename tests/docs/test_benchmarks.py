@@ -268,7 +268,6 @@ def test_a_ratio_agrees_with_the_figures_as_they_are_printed():
     figures = [1.07**power for power in range(0, 120, 3)]
     samples = {f"{ours} {theirs}": rounds_beside((ours, theirs)) for ours in figures for theirs in figures}
     assert check_ratios(pages.comparison(samples, "0.5.0")) == len(samples)
-    assert check_ratios((ROOT / "benchmarks/README.md").read_text()) > 20
 
 
 @pytest.mark.parametrize(("directory", "name"), [("263a4f69", "0.3.0"), ("b9d11634", "0.4.0"), ("other", "other")])
@@ -354,26 +353,25 @@ def earlier(tmp_path, monkeypatch):
 
 
 @pytest.mark.ci
-def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparisons(changed, earlier, tmp_path):
+def test_every_block_is_written_and_none_has_the_earlier_release(changed, earlier, tmp_path):
     bench.main(["--beside", earlier, "--write"])
     bench.main(["extra", "--beside", earlier, "--write"])
     bench.main(["counts", "--beside", earlier, "--write"])
     bench.main(["costs", "--write"])
     after = changed()
-    comparisons = {f"beside_{part}": after[f"beside_{part}"] for part in COMPARED}
-    assert after.keys() | {"conditions", "latency"} == {"conditions", "headlines", "peers", *bench.PARTS, *comparisons}
+    assert after.keys() | {"conditions", "latency"} == {"conditions", "headlines", "peers", *bench.PARTS}
     assert after["headlines"].count("7,300 made up/s, 5.0 ms") == 2 * len(pages.HEADLINES)
     assert (tmp_path / "docs/reference/latency.svg").exists()
-    assert "| 7,100 | 3,100 | 2.29 |" in comparisons.pop("beside_counts")
-    for block in comparisons.values():
-        assert f"| {releases.this_version()} | 0.4.0 |" in block
-        assert "| 7,300 | 3,300 | 2.21 |" in block
-        assert "in 5 rounds" in block
+    assert [name for name, block in after.items() if "0.4.0" in block] == []
     bench.main(["--rounds", "7"])
     bench.main(["extra", "--write", "--rounds", "7"])
     after = changed()
     assert all("| 7,400 (" in after[part] for part in bench.PARTS if part not in ("latency", *bench.COUNTED))
-    assert {name: after[name] for name in comparisons} == comparisons
+
+
+def saved_comparisons(root):
+    (saved,) = root.glob("build/bench/*.md")
+    return saved.read_text(encoding="utf-8")
 
 
 def test_a_run_beside_a_release_can_be_resumed(changed, earlier, tmp_path, monkeypatch):
@@ -382,11 +380,13 @@ def test_a_run_beside_a_release_can_be_resumed(changed, earlier, tmp_path, monke
         broken.setitem(bench.PARTS, "batches", None)
         with pytest.raises(SystemExit, match="not finished: batches"):
             bench.main(arguments)
-    assert "beside_bots" in changed()
-    assert "beside_batches" not in changed()
-    (saved,) = tmp_path.glob("build/bench/*")
-    bench.main([*arguments, "--resume", str(saved)])
-    assert "| 7,300 | 3,300 | 2.21 |" in changed()["beside_batches"]
+    assert "`bots`" in saved_comparisons(tmp_path)
+    assert "`batches`" not in saved_comparisons(tmp_path)
+    (samples,) = tmp_path.glob("build/bench/*.json")
+    bench.main([*arguments, "--resume", str(samples)])
+    assert "`bots`" in saved_comparisons(tmp_path)
+    assert "`batches`" in saved_comparisons(tmp_path)
+    assert "| 7,300 (" in changed()["batches"]
 
 
 @pytest.mark.usefixtures("earlier")
@@ -439,11 +439,18 @@ def test_a_row_that_one_round_lacks_is_missing():
     assert pages.missing_figures({"theirs": [{"ms": 7}, "needs Go"]}) == 'the row "theirs" needs Go'
 
 
-def test_a_first_comparison_gets_a_place_and_the_next_one_takes_it(changed, tmp_path):
-    for block in ("first", "second"):
-        pages.rewrite(tmp_path, {"beside_book": block})
-        assert changed() == {"beside_book": f"\n\n{block}\n\n"}
-    assert (tmp_path / pages.BENCHMARKS).read_text().count("beside_book") == 1
+@pytest.mark.parametrize(
+    ("part", "figures", "conditions"),
+    [("batches", "| 7,300 | 3,300 | 2.21 |", "in 5 rounds"), ("counts", "| 7,100 | 3,100 | 2.29 |", "Counted on")],
+)
+def test_a_comparison_is_printed_and_saved(changed, earlier, tmp_path, capsys, part, figures, conditions):
+    bench.main([part, "--beside", earlier])
+    saved = saved_comparisons(tmp_path)
+    assert f"| {releases.this_version()} | 0.4.0 |" in saved
+    assert figures in saved
+    assert conditions in saved
+    assert saved in capsys.readouterr().out
+    assert changed() == {}
 
 
 def test_nothing_is_written_from_few_rounds_or_on_a_busy_machine(changed, monkeypatch, capsys):
@@ -500,8 +507,7 @@ def blocks_of(page):
 
 def test_each_block_has_one_place():
     places = [name for page in pages.PAGES for name in blocks_of(page)]
-    comparisons = {f"beside_{part}" for part in COMPARED} & {*places}
-    assert sorted(places) == sorted(["conditions", "headlines", "peers", *bench.PARTS, *comparisons])
+    assert sorted(places) == sorted(["conditions", "headlines", "peers", *bench.PARTS])
 
 
 def empty_tables(text):
