@@ -136,8 +136,7 @@ def test_no_document_has_an_old_spelling():
     spellings += [rf"\bNode\.{name}\b" for name in vars(compat.OldNodeMembers) if name[0] != "_"]
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*.py")]
     found = {page.name: re.findall("|".join(spellings), page.read_text()) for page in pages}
-    changelogs = ("CHANGELOG.md", "early-changelog.md")
-    assert {name: old for name, old in found.items() if old and name not in changelogs} == {}
+    assert {name: old for name, old in found.items() if old and name != "CHANGELOG.md"} == {}
 
 
 # --- members of Node ---------------------------------------------------------------------------
