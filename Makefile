@@ -39,7 +39,7 @@ PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-cons
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
 PROTOC = $(BIN)/python -m grpc_tools.protoc -I proto
 # Generated code needs a grpcio and a protobuf that are at least as new as its generator. This generator is the last whose
-# code protobuf 6.30 and 6.31 load without a warning. It has no wheels for newer Pythons.
+# code protobuf 6.31 loads without a warning. It has no wheels for newer Pythons.
 OLD_PROTOC = $(BIN)/uv tool run --quiet --python ">=3.11,<3.13" --from grpcio-tools==1.65.5 \
 	python -m grpc_tools.protoc -I proto
 # Writes the code and its type hints into the directory $(1). The old generator's hints are less exact.

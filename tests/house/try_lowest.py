@@ -1,4 +1,8 @@
-"""Run tests with the lowest version of every package that pyproject.toml allows users to have: ``make lowest``."""
+"""Run tests with the lowest version of every package that pyproject.toml allows users to have: ``make lowest``.
+
+Before that, run the demonstration with only protobuf, and then only grpcio, at its lowest.  The installer chooses the
+other versions, as it does for a user who has pinned that one package.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / "build" / "lowest"
+PYTHON = VENV / "bin" / "python"
+ENVIRONMENT = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONDONTWRITEBYTECODE": ""}
+#: The generated code of other packages checks the versions of these at its import.
+PINNED_ALONE = ("grpcio", "protobuf")
 TOOLS = (
     "anyio",
     "hypothesis",
@@ -63,16 +71,29 @@ def lowest() -> list[str]:
     return sorted(each.replace(">=", "==") for each in allowed)
 
 
-def main() -> int:
-    python = VENV / "bin" / "python"
+def install(*requirements: str) -> None:
+    """Make a fresh environment with this package and the requirements."""
+    print("make: installing", *requirements, flush=True)
     subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", VENV], check=True)
-    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", python]
-    environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONDONTWRITEBYTECODE": ""}
-    print("make: installing", *lowest(), flush=True)
-    subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
+    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", PYTHON]
+    subprocess.run([*pip, "install", "--no-compile", *requirements, "-e", ROOT], check=True, env=ENVIRONMENT)
+
+
+def try_alone(pin: str) -> None:
+    install(pin)
+    imports = "from matchengine import BlockingClient, Client, ExchangeClient, Node"
+    subprocess.run([PYTHON, "-c", imports], check=True, env=ENVIRONMENT)
+    subprocess.run([PYTHON, "-m", "matchengine", "demo", "--seconds=2", "--rate=200"], check=True, env=ENVIRONMENT)
+
+
+def main() -> int:
+    pins = {each.partition("==")[0]: each for each in lowest()}
+    for name in PINNED_ALONE:
+        try_alone(pins[name])
+    install(*lowest(), *TOOLS)
     # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
     options = ["-q", "-n", "3", "-m", "not nightly", "--no-skips", "-W", "ignore::DeprecationWarning"]
-    return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
+    return subprocess.run([PYTHON, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=ENVIRONMENT, check=False).returncode
 
 
 if __name__ == "__main__":
