@@ -1,4 +1,14 @@
-"""The exchange and its gateways, with default settings, at a round trip of 80 ms with 1 % loss in each direction."""
+"""The exchange and its gateways, with default settings, at a round trip of 80 ms with 1 % loss in each direction.
+
+A FIX client, a web client and a direct client trade throughout these steps:
+
+1. Two bursts of 40,000 orders.
+2. The name server stops answering, and the leader's host goes silent.
+3. The name server returns, and a new node joins during a third burst.
+
+All three clients must trade after each step, and 15 s must never pass without an acknowledged order.  At the end, the
+journal must have every acknowledged order, and no order twice.
+"""
 
 import json
 import os

@@ -1,4 +1,15 @@
-"""A replica equals a plain object that executed the acknowledged commands, or it stops and names the cause."""
+"""A replica equals a plain object that executed the acknowledged commands, or it stops and names the cause.
+
+After each step, these rules must hold:
+
+- Every node that serves has the state and the results of that object.  Types and the order of dicts count too, and
+  nodes with the same classes have the same hash.
+- A correct program is never refused or stopped, also after a change that the manual allows.
+- Any other program may be refused or stopped, with an error that names the field or the class.  The earlier program
+  then finds all its data.
+- Nodes refuse another type, or agree with each other.  After a backup and a restore, they all have the converted state.
+- A node whose state no snapshot can hold names the field and keeps serving, and the corrected program starts.
+"""
 
 import asyncio
 from collections import Counter

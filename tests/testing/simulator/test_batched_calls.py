@@ -1,4 +1,12 @@
-"""Calls that travel together keep their promises through failovers, and bugs in their gathering are found."""
+"""Calls that travel together keep their promises through failovers, and bugs in their gathering are found.
+
+Many callers share two clients of the store, which run the library's own batching and session in simulated time.
+Some callers cancel or time out, and some nodes ignore batches, as older releases do.  Commands must execute in the
+order of their calls, and never after their caller was told that they were not sent.
+
+Two planted bugs must also be found from the callers' history alone: a partly repeated batch, and a read that joins a
+request too late.
+"""
 
 from collections import Counter
 from functools import partial

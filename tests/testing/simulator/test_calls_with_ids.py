@@ -1,4 +1,10 @@
-"""Gathered calls with request ids keep their promises through failovers, and bugs in them are found."""
+"""Gathered calls with request ids keep their promises through failovers, and bugs in them are found.
+
+Two real ``Client``s, or two ``ExchangeClient``s, talk to the nodes' real handlers, and a follower forwards some of the
+library's calls.  Callers repeat ids through either client, and use some for another command.  Each id must execute
+once, and a call must get the first result, or a refusal if its command differs.  The orders of one ``ExchangeClient``
+must execute in the order of their calls, with or without ids.
+"""
 
 from collections import Counter, deque
 from types import SimpleNamespace
