@@ -77,7 +77,7 @@ def _order(chance):
         ]
     )
     time_in_force = TimeInForce.GTC
-    if given and given.flags == AttributeFlag.BY_AMOUNT:
+    if given and given.flags & AttributeFlag.BY_AMOUNT:
         quantity *= 100
         if name % 2:
             ord_type = limit

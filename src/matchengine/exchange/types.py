@@ -194,6 +194,12 @@ class AttributeFlag(IntEnum):
     AFTER_LOSS = 8
 
 
+#: The attribute flags that say how a stop order triggers.  Compare them under this mask: other flags may be set too.
+STOP_FLAGS = AttributeFlag.TAKE_PROFIT | AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS
+#: The books reject a new order with any other attribute flag.
+VALID_ATTRIBUTE_FLAGS = STOP_FLAGS | AttributeFlag.BY_AMOUNT
+
+
 class ConditionFlag(IntEnum):
     """Bits of the flags in the conditions of a command, from level 8 on."""
 

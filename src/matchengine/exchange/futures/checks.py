@@ -22,6 +22,7 @@ from matchengine.exchange.futures.state import State
 from matchengine.exchange.futures.wallets import BUY, OPPOSITE, SIGN, BookOrder, ConditionalOrder, Position, margin_for
 from matchengine.exchange.types import (
     MAX_INT64,
+    STOP_FLAGS,
     AttributeFlag,
     ConditionFlag,
     FuturesFlag,
@@ -54,6 +55,8 @@ _LASTING: Final = (TimeInForce.GTC, TimeInForce.GTD)
 _CONDITIONAL_FLAGS: Final = (
     FuturesFlag.REDUCE_ONLY | FuturesFlag.CLOSE_POSITION | FuturesFlag.BY_MARK | FuturesFlag.ENDS_WITH_POSITION
 )
+#: Contracts refuse a conditional order with any other attribute flag.
+_ACCEPTED_ATTRIBUTE_FLAGS: Final = AttributeFlag.TAKE_PROFIT | AttributeFlag.ACTIVATION
 #: LINKED and CANCEL_FIRST would tie a command to another one, between which the house has to act.
 _ACCEPTED_CONDITION_FLAGS: Final = (
     ConditionFlag.ONLY_NEW
@@ -96,11 +99,15 @@ def book_attributes(given: Attributes) -> Attributes:
 
 
 def _conditional_attributes(given: Attributes) -> Attributes:
-    """The attributes that a conditional order can have; :func:`_has_right_stop` lists the flags and the trails."""
+    """The attributes that a conditional order can have; :func:`_has_right_stop` checks the flags and the trails."""
     accepted = replace(book_attributes(given), trail=given.trail, stop_price=given.stop_price, flags=given.flags)
-    if given.flags == AttributeFlag.ACTIVATION:
+    if _has_accepted_flags(given) and given.flags & STOP_FLAGS == AttributeFlag.ACTIVATION:
         return replace(accepted, min_quantity=given.activation_price)
     return accepted
+
+
+def _has_accepted_flags(given: Attributes) -> bool:
+    return not given.flags & ~_ACCEPTED_ATTRIBUTE_FLAGS
 
 
 def fault_of_form(command: CommandRecord, contract: Contract) -> Reason:
@@ -173,16 +180,19 @@ def _fault_of_conditional(command: CommandRecord, terms: FuturesTerms, contract:
 
 
 def _has_right_stop(given: Attributes, contract: Contract) -> bool:
+    if not _has_accepted_flags(given):
+        return False
+    stop_flags = given.flags & STOP_FLAGS
     if given.trail == Trail.PRICE:
-        return 0 < given.stop_price <= contract.highest_price and given.flags in (0, AttributeFlag.TAKE_PROFIT)
+        return 0 < given.stop_price <= contract.highest_price and stop_flags in (0, AttributeFlag.TAKE_PROFIT)
     if given.trail not in (Trail.TICKS, Trail.PERCENT):
         return False
     longest = triggers.WHOLE_PRICE - 1 if given.trail == Trail.PERCENT else contract.highest_price
     if not 0 < given.trail_distance <= longest:
         return False
-    if given.flags == AttributeFlag.ACTIVATION:
+    if stop_flags == AttributeFlag.ACTIVATION:
         return 0 < given.activation_price <= contract.highest_price
-    return not given.flags
+    return not stop_flags
 
 
 def flags_of(command: CommandRecord) -> int:
@@ -350,8 +360,9 @@ class Checks:
 
 def _has_same_close(order: ConditionalOrder) -> bool:
     """Whether the position has an order of this side and kind, stop or take-profit, that closes all of it."""
+    kind = triggers.attributes_of(order).flags & STOP_FLAGS
     for other in order.position.conditional_orders.values():
         closes_on_same_side = other.flags & FuturesFlag.CLOSE_POSITION and other.command.side == order.command.side
-        if closes_on_same_side and triggers.attributes_of(other).flags == triggers.attributes_of(order).flags:
+        if closes_on_same_side and triggers.attributes_of(other).flags & STOP_FLAGS == kind:
             return True
     return False

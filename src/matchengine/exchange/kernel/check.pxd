@@ -213,11 +213,13 @@ cdef inline bint _has_time_in_force(const Command* command, int level) noexcept:
 
 
 cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time, int level) noexcept:
+    if given.flags & ~VALID_ATTRIBUTE_FLAGS:
+        return TERMS_NOT_ALLOWED if given.flags & BY_AMOUNT else INVALID_STOP_PRICE
     if given.flags & BY_AMOUNT and not _can_be_by_amount(command, given, level):
         return TERMS_NOT_ALLOWED
     if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0):
         return INVALID_STOP_PRICE
-    if not _has_valid_flags(command, given, level):
+    if not _has_valid_stop_flags(command, given, level):
         return INVALID_STOP_PRICE
     if given.trail > TRAIL_PERCENT or (given.trail and not is_stop(command)):
         return INVALID_STOP_PRICE
@@ -239,7 +241,7 @@ cdef inline uint8_t _attributes(const Command* command, const Attributes* given,
 
 cdef inline bint _can_be_by_amount(const Command* command, const Attributes* given, int level) noexcept:
     cdef Attributes others = given[0]
-    others.flags &= ~BY_AMOUNT
+    others.flags &= STOP_FLAGS
     if has_any(&others):
         return False
     if ord_type(command) == LIMIT:
@@ -247,12 +249,13 @@ cdef inline bint _can_be_by_amount(const Command* command, const Attributes* giv
     return ord_type(command) == MARKET and time_in_force(command) != FOK
 
 
-cdef inline bint _has_valid_flags(const Command* command, const Attributes* given, int level) noexcept:
-    if given.flags == TAKE_PROFIT:
+cdef inline bint _has_valid_stop_flags(const Command* command, const Attributes* given, int level) noexcept:
+    cdef uint8_t stop_flags = given.flags & STOP_FLAGS
+    if stop_flags == TAKE_PROFIT:
         return is_stop(command) and not given.trail
-    if given.flags == ACTIVATION or (given.flags == ACTIVATION | AFTER_LOSS and level >= LOSS_ACTIVATIONS):
+    if stop_flags == ACTIVATION or (stop_flags == ACTIVATION | AFTER_LOSS and level >= LOSS_ACTIVATIONS):
         return given.trail and activation_price(given) > 0
-    return given.flags in (0, BY_AMOUNT)
+    return not stop_flags
 
 
 cdef inline bint _has_too_many_parts(int64_t quantity, int64_t display) noexcept:
@@ -471,7 +474,7 @@ cdef inline uint8_t _conditions_of_new(const State* state, const Instrument* ins
             return reason
         if not (_comes_before(leg.side, stop, last) and _comes_before(leg.side, last or stop, leg.price)):
             return INVALID_LEG_PRICES
-    cdef bint waits_for_profit = given.flags in (TAKE_PROFIT, ACTIVATION)
+    cdef bint waits_for_profit = given.flags & STOP_FLAGS in (TAKE_PROFIT, ACTIVATION)
     return STOP_PRICE_REACHED if _is_refused_as_reached(state, instrument, stop, leg.side, waits_for_profit) else 0
 
 

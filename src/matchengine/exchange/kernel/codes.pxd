@@ -97,6 +97,7 @@ cdef enum:  # Reason
 
 # Constants of the modules types, layout, levels, client_ids, full_reports and snapshot.
 cdef enum:
+    STOP_FLAGS = 11, VALID_ATTRIBUTE_FLAGS = 15
     MAX_PARTS = 100, MAX_SHARES = 1000, MAX_RANGES = 32, FLOATING = 8, MAX_FLOATING_OFFSET = 100
     VERSION = 1, KIND_ORDERS = 1, KIND_RULES = 3, MAX_ACCOUNTS = 1048576, CONDITIONS_MARK = 67
     LENIENT_CHANGES = 7, REPORTED_ADMISSIONS = 7, RECORDED_ORDERS = 7, BALANCES = 7, TRADING_DAYS = 7

@@ -38,6 +38,8 @@ from matchengine.exchange.types import (
     MAX_INT64,
     MAX_PARTS,
     NO_OWN_RATE,
+    STOP_FLAGS,
+    VALID_ATTRIBUTE_FLAGS,
     AttributeFlag,
     CommandType,
     ConditionFlag,
@@ -59,7 +61,6 @@ _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _ORD_TYPES: Final = frozenset(OrdType)
 _PEGS: Final = frozenset(Peg)
 _AUCTIONS: Final = (TimeInForce.AT_THE_OPENING, TimeInForce.AT_THE_CLOSE)
-_BY_AMOUNT: Final = Attributes(flags=AttributeFlag.BY_AMOUNT)
 _STATUSES: Final = ConditionFlag.ONLY_NEW | ConditionFlag.ONLY_PARTIALLY_FILLED
 #: The condition flags that each command type allows.
 _CONDITION_FLAGS: Final[dict[int, int]] = {
@@ -165,7 +166,10 @@ class Checks:
 
     def _attributes(self, command: DecodedCommand) -> Reason:
         given = command.attributes or NO_ATTRIBUTES
-        if command.has(AttributeFlag.BY_AMOUNT):
+        is_by_amount = command.has(AttributeFlag.BY_AMOUNT)
+        if given.flags & ~VALID_ATTRIBUTE_FLAGS:
+            return Reason.TERMS_NOT_ALLOWED if is_by_amount else Reason.INVALID_STOP_PRICE
+        if is_by_amount:
             if not _can_be_by_amount(command, given, self._state.level):
                 return Reason.TERMS_NOT_ALLOWED
         elif not _has_right_stop(command, given, self._state.level):
@@ -669,7 +673,8 @@ def _has_flags_of_new(command: DecodedCommand) -> bool:
 
 
 def _can_be_by_amount(command: DecodedCommand, given: Attributes, level: int) -> bool:
-    if given != _BY_AMOUNT:
+    others = msgspec.structs.replace(given, flags=given.flags & STOP_FLAGS)
+    if others != NO_ATTRIBUTES:
         return False
     if command.ord_type == OrdType.LIMIT:
         # An order by amount cannot rest, because a resting order needs a fixed quantity.
@@ -685,7 +690,7 @@ def _can_have_minimum(command: DecodedCommand) -> bool:
 def _needs_best_prices(command: DecodedCommand) -> bool:
     """Whether a new order needs the best bid and offer on arrival.  A floating peg does not: it can wait for them."""
     is_priced_once = command.peg and not command.floating_peg
-    return bool(command.min_quantity or command.attributes == _BY_AMOUNT or is_priced_once)
+    return bool(command.min_quantity or command.has(AttributeFlag.BY_AMOUNT) or is_priced_once)
 
 
 def _has_required_status(command: DecodedCommand, order: Order) -> bool:
@@ -734,7 +739,7 @@ def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: Or
             rising.reverse()
         if any(low >= high for low, high in pairwise(rising)):
             return Reason.INVALID_LEG_PRICES
-    waits_for_profit = given.flags in (AttributeFlag.TAKE_PROFIT, AttributeFlag.ACTIVATION)
+    waits_for_profit = given.flags & STOP_FLAGS in (AttributeFlag.TAKE_PROFIT, AttributeFlag.ACTIVATION)
     stop_side = opposite(command.side) if waits_for_profit else command.side
     if command.has_condition(ConditionFlag.REJECT_IF_REACHED) and _is_reached(book, stop, stop_side):
         return Reason.STOP_PRICE_REACHED
@@ -749,23 +754,21 @@ def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
 
 
 def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> bool:
-    """Whether a stop order has a valid stop price, trail and flags.
-
-    Other orders must have none of them, except an order by amount, which has a flag and is not checked here.
-    """
+    """Whether a stop order has a valid stop price, trail and stop flags.  Other orders must have none of them."""
+    stop_flags = given.flags & STOP_FLAGS
     if not command.is_stop:
-        return not (given.stop_price or given.trail or given.flags)
+        return not (given.stop_price or given.trail or stop_flags)
     if given.stop_price <= 0:
         return False
     if not given.trail:
-        return given.flags in (0, AttributeFlag.TAKE_PROFIT)
+        return stop_flags in (0, AttributeFlag.TAKE_PROFIT)
     if not _is_trail(given):
         return False
-    if not given.flags:
+    if not stop_flags:
         return True
-    if given.flags == AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS:
+    if stop_flags == AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS:
         return command.activation > 0 and level >= levels.LOSS_ACTIVATIONS
-    return command.activation > 0 and given.flags == AttributeFlag.ACTIVATION
+    return command.activation > 0 and stop_flags == AttributeFlag.ACTIVATION
 
 
 def _is_trail(given: Attributes) -> bool:

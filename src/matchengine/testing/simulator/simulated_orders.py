@@ -215,7 +215,7 @@ def random_order(chance: Chance, client: int, cl_ord_id: int, instruments: Seque
 
     if traded.has_assets and chance.happens(0.2):  # assets show that the level has these kinds
         how, attributes = _newer_kind(chance, usual - up * chance.randrange(0, _WIDTH))
-        quantity *= usual if attributes.flags == AttributeFlag.BY_AMOUNT else 1
+        quantity *= usual if attributes.flags & AttributeFlag.BY_AMOUNT else 1
         return new(how, attributes)
     kind = chance.random()
     if kind < 0.6:
