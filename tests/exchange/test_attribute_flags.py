@@ -71,8 +71,8 @@ def every_order(further_flag, first_id=1, orders=ORDERS, quantity=200, futures=N
     ]
 
 
-def reasons(answer):
-    return {report.reason for report in reports(answer)}
+def reasons(told):
+    return {report.reason for report in told}
 
 
 @pytest.mark.parametrize(
@@ -84,9 +84,9 @@ def test_spot_orders_get_the_same_reports_with_a_further_flag(phase, reason):
         engine = listed(ReferenceEngine())
         engine.execute(batch(new(1, SELL, 10_000, 100, account=2), new(1, BUY, 1, 100, account=3)), 0)
         engine.execute(rules_batch((Rule.PHASE, phase)), 0)
-        return engine.execute(batch(*every_order(further_flag)), 0)
+        return reports(engine.execute(batch(*every_order(further_flag)), 0))
 
-    assert reports(answer(SPARE)) == reports(answer(0))
+    assert answer(SPARE) == answer(0)
     assert {Reason.NONE, reason} <= reasons(answer(0))
 
 
@@ -98,9 +98,15 @@ def test_conditional_orders_of_a_contract_get_the_same_reports_with_a_further_fl
         desk = Desk(tick="1", lot="1", build=ReferenceEngine)
         desk.set_mark("100")
         desk.trade_at("100")
-        closes = every_order(further_flag, 1000, **closing) + every_order(0, 2000, **closing)
-        desk.execute(batch(*every_order(further_flag, orders=stops), *closes))
-        return desk.answer
+        told = []
+        for commands in (
+            every_order(further_flag, orders=stops),
+            every_order(further_flag, 1000, **closing),
+            every_order(0, 2000, **closing),
+        ):
+            desk.execute(batch(*commands))
+            told += reports(desk.answer)
+        return told
 
-    assert reports(answer(SPARE)) == reports(answer(0))
+    assert answer(SPARE) == answer(0)
     assert {Reason.NONE, Reason.STOP_PRICE_REACHED, Reason.DUPLICATE_CLOSE} <= reasons(answer(0))
