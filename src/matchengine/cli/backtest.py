@@ -30,8 +30,8 @@ _FILE_SUFFIXES: Final = (".toml", ".zip", ".csv", ".tsv", ".txt", ".gz", ".json"
 _FUNDS: Final = re.compile(r"([A-Z0-9]+)=([0-9]+(?:\.[0-9]+)?)")
 _INTERRUPTED: Final = 130
 _NOTICE: Final = (
-    "the bot still writes its own files and databases, also those on other computers. If they hold its real "
-    "positions, press Ctrl-C now, and run a copy of the bot with its own files and its own database."
+    "the bot still writes its own files and databases, also those on other computers. Always run a copy of "
+    "the bot with its own files and its own database. If this is no copy, press Ctrl-C now."
 )
 
 
@@ -62,7 +62,7 @@ def backtest(
 
     The bot's Python needs the package time-machine. Binance's hosts lead to a local venue, any API key works, and the
     market's time moves while all of the bot's threads wait. It still writes its own files and databases, also remote
-    ones, so give it copies if they hold real positions. Progress and the bot's output go to stderr.
+    ones, so always run a copy of the bot. Progress and the bot's output go to stderr.
 
     The exit code is 1 if the bot crashed, and 2 if it cannot run. Ctrl-C ends the run with a report so far and the
     code 130. See docs/guides/real-history.md.
@@ -146,7 +146,7 @@ def backtest(
     if until:
         market = _ending_at(market, until)
     account = account_in(market.file, account)
-    settings = run.BacktestSettings(command, account, chosen_seed, timeout, every_ms, allowed_hosts)
+    settings = run.BacktestSettings(command, account, chosen_seed, timeout, output, every_ms, allowed_hosts)
     check_kernel()
     output.mkdir(parents=True, exist_ok=True)
     complain(_plan(market))

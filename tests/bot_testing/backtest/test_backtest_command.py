@@ -295,11 +295,37 @@ finally:
     assert first["read_files"] == ["settings", "state"]
     assert [(each["kind"], each["count"]) for each in first["doubts"]] == [("state", 1)]
     assert "removed, state; the next run begins from them" in Path("backtest/report.html").read_text("utf-8")
+    assert "4 kept in backtest/originals-1<" in Path("backtest/report.html").read_text("utf-8")
 
     Path("old").mkdir()
-    Path("removed").touch()
-    [doubt] = json.loads(run_text(text, options=FOR_AN_HOUR).stdout)["doubts"]
+    Path("removed").symlink_to("settings")
+    run = run_text(text, options=FOR_AN_HOUR)
+    second = json.loads(run.stdout)
+    [doubt] = second["doubts"]
     assert doubt["text"].endswith("2 files from before the run: database, state.")
+    kept = {name: Path(copy).read_text() for name, copy in first["originals"].items()}
+    assert kept == dict.fromkeys(("log", "old/backup", "removed", "state"), "1")
+    assert Path(second["originals"]["log"]).read_text() == "1line"
+    assert second["lost_originals"] == {"removed": "it was a link to settings"}
+    page = Path("backtest/report.html").read_text("utf-8")
+    assert "backtest/originals-2; lower numbers" in page
+    assert all("The original of removed could not be kept" in each for each in (page, run.stderr))
+    assert "Always run a copy" in run.stderr
+
+
+def test_a_run_without_a_report_tells_where_the_originals_are(bots_python):
+    Path("state").write_text("real")
+    Path("bot.py").write_text("""
+import socket, subprocess, sys
+subprocess.run([sys.executable, "-c", "open('state', 'w')"], check=True)
+try:
+    socket.create_connection(("exchange.invalid", 443))
+except OSError:
+    pass
+""")
+    run = backtest(bots_python, "bot.py", options=FOR_AN_HOUR, exit_code=2)
+    assert "the bot changed are in backtest/originals-1" in run.stderr
+    assert [each.read_text() for each in Path("backtest/originals-1").rglob("state")] == ["real"]
 
 
 def test_python_binances_manager_of_threads_gets_every_candle():

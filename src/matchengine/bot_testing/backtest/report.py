@@ -165,6 +165,8 @@ def figures(results: Results) -> dict[str, str]:
         rows["Files read"] = _bots_files(results.files.read)
     if results.files.changed:
         rows["Files changed"] = f"{_bots_files(results.files.changed)}; the next run begins from them"
+    if results.originals.kept:
+        rows["Originals"] = f"{len(results.originals.kept):,} kept in {results.originals.place()}"
     if results.unvalued:
         amounts = ", ".join(f"{short(amount)} {asset}" for asset, amount in results.unvalued.items())
         rows["Not counted"] = f"{amounts}, for which no market has a price in {results.currency}"
@@ -201,6 +203,7 @@ def warnings(results: Results) -> list[str]:
     ]
     if len(results.deaths) > _MAX_DEATHS:
         lines.append(f"{len(results.deaths) - _MAX_DEATHS:,} more threads died.")
+    lines += results.originals.losses()
     subject = "About the bot" if results.fills else "The bot has no fills"
     return lines + [f"{subject}: {each}." for each in results.advice]
 

@@ -65,6 +65,8 @@ def as_json(report: Report) -> dict[str, Any]:
         "allowed_hosts": [*results.connections.allowed_hosts],
         "changed_files": [*results.files.changed],
         "read_files": [*results.files.read],
+        "originals": dict(results.originals.kept),
+        "lost_originals": dict(results.originals.lost),
         "dead_threads": [
             {
                 "name": each.thread,

@@ -22,6 +22,7 @@ from matchengine.bot_testing.backtest.figures import Figures, Part, Point, by_ma
 from matchengine.bot_testing.backtest.inside.file_uses import BotFiles
 from matchengine.bot_testing.backtest.inside.link import Death
 from matchengine.bot_testing.backtest.messages import Message
+from matchengine.bot_testing.backtest.originals import Originals
 from matchengine.bot_testing.backtest.price_history import PriceHistory, traded_candles
 from matchengine.bot_testing.backtest.trades import Ledger, Trade
 from matchengine.bot_testing.backtest.valuation import DECIMALS, Valuation
@@ -112,6 +113,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     advice: list[str] = []
     #: Are added when the bot has ended.
     files: BotFiles = BotFiles()
+    originals: Originals = Originals()
 
 
 def collect(

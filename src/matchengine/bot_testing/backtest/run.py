@@ -13,6 +13,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
@@ -28,6 +29,7 @@ from matchengine.bot_testing.backtest.inside.file_uses import BotFiles, read_use
 from matchengine.bot_testing.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.messages import Messages
+from matchengine.bot_testing.backtest.originals import Originals, new_directory, settle
 from matchengine.bot_testing.backtest.player import Player
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
@@ -61,6 +63,7 @@ class BacktestSettings(NamedTuple):
     account: str
     seed: int
     timeout_s: int
+    output: Path
     every_ms: int = 0
     allowed_hosts: Sequence[str] = ()
 
@@ -108,7 +111,7 @@ def run_backtest(
         inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
         files = run.stop()
         doubts += doubts_about_files(files)
-        return Report(replace(results, advice=remarks, files=files), doubts, inputs), ending
+        return Report(replace(results, advice=remarks, files=files, originals=run.originals), doubts, inputs), ending
 
 
 class _Run:
@@ -139,6 +142,8 @@ class _Run:
         self._deaths_file.touch()
         self._uses_file = directory / "uses.txt"
         self._uses_file.touch()
+        self._originals_directory = new_directory(settings.output)
+        stack.push(self._tell_originals_after_error)
         self._clock_settings = ClockSettings(
             link_port=listener.getsockname()[1],
             venue_port=urlsplit(venue.url).port or 0,
@@ -152,6 +157,7 @@ class _Run:
             starts_file=str(directory / "starts"),
             time_file=str(directory / "time"),
             uses_file=str(self._uses_file),
+            originals_directory=str(self._originals_directory),
         )
         bot = prepare_bot(
             directory,
@@ -176,6 +182,20 @@ class _Run:
         self._player.close()
         self._running.close()
         return read_uses(self._uses_file)
+
+    @cached_property
+    def originals(self) -> Originals:
+        """Only for a bot that has ended."""
+        return settle(self._originals_directory, self._uses_file.parent)
+
+    def _tell_originals_after_error(self, error: type[BaseException] | None, *_: object) -> None:
+        """Such a run has no report."""
+        if error is None:
+            return
+        if self.originals.kept:
+            self._on_progress(f"the originals of the files that the bot changed are in {self.originals.place()}")
+        for loss in self.originals.losses():
+            self._on_progress(loss)
 
     # --- playing ---------------------------------------------------------------------------
 

@@ -40,7 +40,7 @@ class FileUses:
         if (path, is_read) in self._noted or _NO_DATA.search(path):
             return
         self._noted.add((path, is_read))
-        state = _state_of(path)
+        state = state_of(path)
         was_there = state is not None and is_older(real_stat(path), self._first_start_ns)
         with open(self._uses_file, "a", encoding="utf-8") as file:
             file.write(json.dumps([path, is_read, state if was_there else None]) + "\n")
@@ -61,12 +61,17 @@ def read_uses(uses_file: Path) -> BotFiles:
         path, is_read, state = json.loads(line)
         if before.setdefault(path, state) and is_read:
             read.add(path)
-    changed = {path for path, state in before.items() if _state_of(path) != state}
-    here = os.path.join(os.getcwd(), "")
-    return BotFiles(*(tuple(sorted(path.removeprefix(here) for path in paths)) for paths in (changed, read)))
+    changed = {path for path, state in before.items() if state_of(path) != state}
+    return BotFiles(*(tuple(sorted(map(shown_path, paths))) for paths in (changed, read)))
 
 
-def _state_of(path: str) -> list[int] | None:
+def shown_path(path: str) -> str:
+    """An absolute path as the report shows it."""
+    return path.removeprefix(os.path.join(os.getcwd(), ""))
+
+
+def state_of(path: str) -> list[int] | None:
+    """What tells whether a file has changed; None if there is none."""
     try:
         status = real_stat(path)
     except (OSError, ValueError):
