@@ -328,6 +328,28 @@ except OSError:
     assert [each.read_text() for each in Path("backtest/originals-1").rglob("state")] == ["real"]
 
 
+#: The bot stays busy, so that the market cannot reach its end first.
+CTRL_C = "os.kill(os.getppid(), 2)\nwhile time.process_time() < 30: pass"
+
+
+@pytest.mark.parametrize(("ending", "exit_code"), [("pass", 0), ("os._exit(9)", 1), (CTRL_C, 130)])
+def test_a_bot_that_removes_the_reports_directory_gets_its_report_and_all_originals(bots_python, ending, exit_code):
+    earlier = Path("backtest/originals-1/state")
+    earlier.parent.mkdir(parents=True)
+    earlier.write_text("oldest")
+    Path("state").write_text("real")
+    Path("bot.py").write_text(f"{PRELUDE}import shutil; buy(); open('state', 'w'); shutil.rmtree('backtest'); {ending}")
+    report = json.loads(backtest(bots_python, "bot.py", options=FOR_AN_HOUR, exit_code=exit_code).stdout)
+    assert earlier.read_text() == "oldest"
+    assert Path(report["originals"]["state"]).read_text() == "real"
+    assert "1 kept in backtest/originals-2" in Path("backtest/report.html").read_text("utf-8")
+
+
+def test_the_report_is_written_if_its_directory_is_gone():
+    run_text("buy(); os.rmdir('backtest')", options=FOR_AN_HOUR)
+    assert sorted(os.listdir("backtest")) == ["closed_trades.csv", "fills.csv", "report.html"]
+
+
 def test_python_binances_manager_of_threads_gets_every_candle():
     check_result(run_bot("threaded_python_binance.py", "binance", options=FOR_AN_HOUR), 180)
     assert [fill["time"][11:16] for fill in read_fills()] == ["07:10", "07:20", "07:30", "07:40", "07:50"]

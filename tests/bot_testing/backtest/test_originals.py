@@ -5,16 +5,16 @@ import os
 import sqlite3
 import subprocess
 import sys
+import tempfile
 from contextlib import closing
 from pathlib import Path, PureWindowsPath
-from tempfile import mkdtemp
 
 import pytest
 
 from matchengine.bot_testing.backtest import inside, report_files
 from matchengine.bot_testing.backtest.inside.file_keeper import place_of_copy
 from matchengine.bot_testing.backtest.inside.link import START
-from matchengine.bot_testing.backtest.originals import new_directory, settle
+from matchengine.bot_testing.backtest.originals import OriginalsStore
 from matchengine.bot_testing.bot_start import inside as start_inside
 
 OUTPUT = Path("backtest")
@@ -39,6 +39,7 @@ def write(path, mode="w"):
 def earlier_files(tmp_path, monkeypatch):
     (tmp_path / "bot").mkdir()
     monkeypatch.chdir(tmp_path / "bot")
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     for name in EARLIER:
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(f"real {name}")
@@ -46,25 +47,25 @@ def earlier_files(tmp_path, monkeypatch):
 
 def run(*starts, exit_code=0):
     """One backtest, in which the bot starts once with each text."""
-    notes = Path(mkdtemp(dir=Path.cwd().parent))
+    notes = Path(tempfile.mkdtemp())
     # The disk's clock must have ticked since the earlier files were written.
     before_ns = notes.stat().st_mtime_ns
     while notes.stat().st_mtime_ns == before_ns:
         os.utime(notes)
     (notes / "starts").write_bytes(START.pack(notes.stat().st_mtime_ns, 0))
-    directory = new_directory(OUTPUT)
+    store = OriginalsStore(OUTPUT, notes)
     packages = {"clock_inside": inside.__path__[0], "matchengine_inside": start_inside.__path__[0]}
-    settings = {"starts_file": notes / "starts", "uses_file": notes / "uses", "originals_directory": directory}
+    settings = {"starts_file": notes / "starts", "uses_file": notes / "uses", "originals_directory": store.waiting}
     for text in starts:
         command = [sys.executable, "-S", "-c", PRELUDE + text, json.dumps([packages, settings], default=str)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == exit_code, done.stderr
-    return settle(directory, notes)
+    return store.settle()
 
 
 def contents(originals):
     """The copies by their files' names.  The directory has nothing else."""
-    stored = {each for each in Path(originals.directory).rglob("*") if each.is_file()}
+    stored = {each for each in Path(originals.directory).rglob("*") if each.is_file()} if originals.directory else set()
     assert stored == {Path(copy) for _, copy in originals.kept}
     return {name: Path(copy).read_text() for name, copy in originals.kept}
 
@@ -93,6 +94,8 @@ CHANGES = {
     "os.symlink('dir/deep', 'link'); write('link/../a'); os.remove('link')": ("dir/a",),
     "os.symlink('a', 'link'); write('link')": ("a",),
     "open('a').read(); open('b', 'r+').close(); write('new'); write('new'); write(os.devnull)": (),
+    "import sqlite3; sqlite3.connect('file:new%00', uri=True); shutil.rmtree('', ignore_errors=True)": (),
+    "os.open('a', os.O_CREAT); os.open('new', os.O_CREAT); write('new'); os.open('b', os.O_TRUNC)": ("b",),
     ROTATION: ("a",),
 }
 
@@ -102,7 +105,8 @@ def test_each_kind_of_change_keeps_the_original(text, names):
     originals = run(text)
     assert contents(originals) == real(*names)
     assert originals.lost == ()
-    assert Path(originals.directory).exists() == bool(names)
+    assert (OUTPUT / "originals-1").exists() == bool(names)
+    assert not list(Path(tempfile.gettempdir()).glob("matchengine-*"))
 
 
 def test_later_starts_and_runs_leave_the_first_copy():
@@ -134,29 +138,43 @@ write("a", "a")
     assert Path("a").read_text() == "simulated" * 2
 
 
-def test_a_bot_cannot_clean_away_the_copies_of_any_run():
-    first = run("write('a')")
-    text = f"""
-write("b")
-copy = {first.kept[0][1]!r}
-for change in (
-    lambda: shutil.rmtree("backtest"),
-    lambda: shutil.rmtree("backtest/originals-1"),
-    lambda: shutil.rmtree("backtest/originals-2"),
-    lambda: os.rename("backtest", "moved"),
-    lambda: os.replace("b", copy),
-    lambda: os.remove(copy),
-    lambda: write(copy),
-):
-    try:
-        change()
-    except PermissionError as error:
-        assert "another --output" in str(error)
-    else:
-        sys.exit("not refused")
+REMOVAL_ONE_BY_ONE = """
+for directory, _, names in os.walk("backtest", topdown=False):
+    for name in names:
+        os.remove(os.path.join(directory, name))
+    os.rmdir(directory)
 """
-    assert contents(run(text)) == real("b")
+CLEANINGS = {
+    "shutil.rmtree('backtest')": ("backtest/own",),
+    "shutil.rmtree('backtest'); os.makedirs('backtest')": ("backtest/own",),
+    "shutil.rmtree('backtest/originals-1')": (),
+    "os.rename('backtest', 'moved'); shutil.rmtree('moved')": ("backtest/own",),
+    "import glob\nfor each in glob.glob('**/[ab]', recursive=True): os.remove(each)": ("dir/a", "dir/deep/a"),
+    "os.replace('b', copy)": (),
+    "os.remove(copy); os.symlink(os.path.abspath('b'), copy)": (),
+    "write(copy)": (),
+    REMOVAL_ONE_BY_ONE: ("backtest/own",),
+}
+
+
+@pytest.mark.parametrize(("text", "names"), CLEANINGS.items(), ids=range(len(CLEANINGS)))
+def test_a_bot_may_clean_away_the_copies_and_none_is_lost(text, names):
+    os.utime("a", (1000, 1000))
+    first = run("write('a')")
+    [(_, copy)] = first.kept
+    second = run(f"copy = {copy!r}; os.remove('a'); write('b')\n{text}\nos._exit(9)", exit_code=9)
     assert contents(first) == real("a")
+    assert contents(second) == {"a": "simulated", **real("b", *names)}
+    assert (second.directory, second.lost) == ("backtest/originals-2", ())
+    assert os.stat(first.directory).st_mode & 0o777 == 0o700
+    assert os.lstat(copy).st_mtime == 1000
+
+
+def test_a_copy_that_cannot_be_stored_stays_where_the_report_says():
+    originals = run("shutil.rmtree('backtest'); write('backtest')")
+    [(name, reason)] = originals.lost
+    assert name == "backtest/own"
+    assert Path(reason.removeprefix("File exists; save it from ")).read_text() == "real backtest/own"
 
 
 @pytest.mark.parametrize("mode", ["wal", "delete"])
@@ -194,9 +212,9 @@ def test_a_file_for_which_the_disk_has_no_room_is_named_and_has_no_copy():
     assert originals.losses() == ["The original of large could not be kept: File too large."]
 
 
-def test_a_change_fails_if_not_even_the_loss_can_be_noted():
-    assert run(limit_files(1) + "os.remove('a')", exit_code=1).lost == ()
-    assert Path("a").read_text() == "real a"
+def test_the_bot_goes_on_if_not_even_a_note_can_be_written():
+    run(limit_files(1) + "os.remove('a')")
+    assert not Path("a").exists()
 
 
 def test_a_copy_that_a_crash_has_cut_short_is_made_again():

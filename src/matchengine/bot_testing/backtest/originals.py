@@ -1,6 +1,8 @@
 """The directory in which a run keeps the originals of the files that its bot changes.
 
-Rules of this file.  Each run has a new directory, which only its owner can enter, and touches no other one.
+Rules of this file.  While the bot runs, its copies wait in a temporary directory, since it may clear the report's.
+That directory is removed only once each copy has been stored.  Each run that has copies takes a new directory, which
+only its owner can enter.  A copy of an earlier run that the bot has changed or removed goes back to its place.
 """
 
 from __future__ import annotations
@@ -8,18 +10,23 @@ from __future__ import annotations
 import filecmp
 import json
 import os
+import re
+import shutil
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from tempfile import mkdtemp
+from typing import Final, NamedTuple
 
 from matchengine.bot_testing.backtest.inside.file_keeper import (
     DATABASE_SUFFIXES,
-    DIRECTORY_PREFIX,
     NOTE_PREFIX,
-    UNFINISHED_PREFIX,
+    copy_privately,
     place_of_copy,
 )
 from matchengine.bot_testing.backtest.inside.file_uses import shown_path, state_of
+
+_DIRECTORY_PREFIX: Final = "originals-"
+_DIRECTORY_NAME: Final = re.compile(rf"{_DIRECTORY_PREFIX}([0-9]+)")
 
 
 class Originals(NamedTuple):
@@ -33,7 +40,7 @@ class Originals(NamedTuple):
 
     def place(self) -> str:
         """Where the copies are, in words."""
-        is_first = Path(self.directory).name == f"{DIRECTORY_PREFIX}1"
+        is_first = Path(self.directory).name == f"{_DIRECTORY_PREFIX}1"
         return self.directory if is_first else f"{self.directory}; lower numbers have those from before earlier runs"
 
     def losses(self) -> list[str]:
@@ -41,43 +48,81 @@ class Originals(NamedTuple):
         return [f"The original of {path} could not be kept: {reason}." for path, reason in self.lost]
 
 
-def new_directory(output: Path) -> Path:
-    """Make a directory with a higher number than all earlier runs have, and return its real path."""
-    endings = [each.name.removeprefix(DIRECTORY_PREFIX) for each in output.glob(f"{DIRECTORY_PREFIX}*")]
-    number = max((int(each) for each in endings if each.isdecimal()), default=0)
+class OriginalsStore:
+    """Takes the copies of one run from the directory ``waiting`` to the report's directory."""
+
+    def __init__(self, output: Path, notes_directory: Path) -> None:
+        self.waiting = Path(mkdtemp(prefix=f"matchengine-{_DIRECTORY_PREFIX}"))
+        self._output = output.resolve()
+        self._notes_directory = notes_directory
+        self._directory: Path | None = None
+
+    def settle(self) -> Originals:
+        """Once the bot has ended, store the copies of the files that it has changed.  Repeat it if interrupted."""
+        changed, lost = self._read_notes()
+        kept = []
+        unstored = []
+        # The earlier runs' directories come back first, so that this run's gets a higher number.
+        for path in sorted(changed, key=lambda each: self._earlier_directory_of(each) is None):
+            try:
+                if earlier_directory := self._earlier_directory_of(path):
+                    self._store(path, earlier_directory, Path(path))
+                else:
+                    directory = self._own_directory()
+                    copy = directory / place_of_copy(Path(path))
+                    self._store(path, directory, copy)
+                    kept.append((shown_path(path), shown_path(str(copy))))
+            except OSError as error:
+                unstored.append((shown_path(path), f"{error.strerror}; save it from {self._waiting_copy_of(path)}"))
+        if not unstored:
+            shutil.rmtree(self.waiting, ignore_errors=True)
+        return Originals(shown_path(str(self._directory or "")), tuple(sorted(kept)), tuple(sorted(lost + unstored)))
+
+    def _read_notes(self) -> tuple[list[str], list[tuple[str, str]]]:
+        """The changed files that have a copy, and the others, each with the reason."""
+        changed = []
+        lost = []
+        notes = (each.read_text(encoding="utf-8") for each in self._notes_directory.glob(f"{NOTE_PREFIX}*"))
+        for path, state, obstacle in (json.loads(note) for note in notes if note):
+            if not os.path.isfile(self._waiting_copy_of(path)):
+                if state is None or state_of(path) != state:
+                    lost.append((shown_path(path), obstacle or "its copy could not be stored"))
+            elif not all(_are_equal(each, self._waiting_copy_of(each)) for each in _database_of(path)):
+                changed.append(path)
+        return changed, lost
+
+    def _waiting_copy_of(self, path: str) -> str:
+        return str(self.waiting / place_of_copy(Path(path)))
+
+    def _earlier_directory_of(self, path: str) -> Path | None:
+        """None unless the file is itself a copy from an earlier run."""
+        in_output = (each for each in Path(path).parents if each.parent == self._output)
+        return next((each for each in in_output if _DIRECTORY_NAME.fullmatch(each.name)), None)
+
+    def _own_directory(self) -> Path:
+        """The first call makes it."""
+        if self._directory is None:
+            self._directory = _new_directory(self._output)
+        return self._directory
+
+    def _store(self, path: str, directory: Path, copy: Path) -> None:
+        directory.mkdir(0o700, parents=True, exist_ok=True)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        copy.unlink(missing_ok=True)
+        copy_privately(self._waiting_copy_of(path), str(copy))
+
+
+def _new_directory(output: Path) -> Path:
+    """Make a directory with a higher number than all earlier runs have."""
+    output.mkdir(parents=True, exist_ok=True)
+    names = (_DIRECTORY_NAME.fullmatch(each.name) for each in output.iterdir())
+    number = max((int(each[1]) for each in names if each), default=0)
     while True:
         number += 1
-        directory = output.resolve() / f"{DIRECTORY_PREFIX}{number}"
-        with suppress(FileExistsError):  # another run has begun at the same time
+        directory = output / f"{_DIRECTORY_PREFIX}{number}"
+        with suppress(FileExistsError):  # another run has ended at the same time
             directory.mkdir(0o700)
             return directory
-
-
-def settle(directory: Path, notes_directory: Path) -> Originals:
-    """Once the bot has ended, remove the copies that are unfinished or needless, and return the rest."""
-
-    def copy_of(path: str) -> str:
-        return str(directory / place_of_copy(Path(path)))
-
-    kept = []
-    lost = []
-    needless = [*directory.glob(f"{UNFINISHED_PREFIX}*")]
-    notes = (each.read_text(encoding="utf-8") for each in notes_directory.glob(f"{NOTE_PREFIX}*"))
-    for path, state, obstacle in (json.loads(note) for note in notes if note):
-        if not os.path.isfile(copy_of(path)):
-            if state is None or state_of(path) != state:
-                lost.append((shown_path(path), obstacle or "its copy could not be stored"))
-        elif all(_are_equal(each, copy_of(each)) for each in _database_of(path)):
-            needless.append(Path(copy_of(path)))
-        else:
-            kept.append((shown_path(path), shown_path(copy_of(path))))
-    for copy in needless:
-        with suppress(OSError):
-            copy.unlink()
-    for each, _subdirectories, _names in os.walk(directory, topdown=False):
-        with suppress(OSError):  # it is not empty
-            os.rmdir(each)
-    return Originals(shown_path(str(directory)), tuple(sorted(kept)), tuple(sorted(lost)))
 
 
 def _database_of(path: str) -> list[str]:

@@ -29,7 +29,7 @@ from matchengine.bot_testing.backtest.inside.file_uses import BotFiles, read_use
 from matchengine.bot_testing.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.messages import Messages
-from matchengine.bot_testing.backtest.originals import Originals, new_directory, settle
+from matchengine.bot_testing.backtest.originals import Originals, OriginalsStore
 from matchengine.bot_testing.backtest.player import Player
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
@@ -142,7 +142,7 @@ class _Run:
         self._deaths_file.touch()
         self._uses_file = directory / "uses.txt"
         self._uses_file.touch()
-        self._originals_directory = new_directory(settings.output)
+        self._originals_store = OriginalsStore(settings.output, directory)
         stack.push(self._tell_originals_after_error)
         self._clock_settings = ClockSettings(
             link_port=listener.getsockname()[1],
@@ -157,7 +157,7 @@ class _Run:
             starts_file=str(directory / "starts"),
             time_file=str(directory / "time"),
             uses_file=str(self._uses_file),
-            originals_directory=str(self._originals_directory),
+            originals_directory=str(self._originals_store.waiting),
         )
         bot = prepare_bot(
             directory,
@@ -186,7 +186,7 @@ class _Run:
     @cached_property
     def originals(self) -> Originals:
         """Only for a bot that has ended."""
-        return settle(self._originals_directory, self._uses_file.parent)
+        return self._originals_store.settle()
 
     def _tell_originals_after_error(self, error: type[BaseException] | None, *_: object) -> None:
         """Such a run has no report."""

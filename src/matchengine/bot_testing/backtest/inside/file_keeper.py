@@ -2,19 +2,18 @@
 
 Rules of this file.  The first change of a path, in any thread, process or start of the bot, leaves a note, and only the
 writer of that note may store a copy.  A copy is complete before the note is written, and gets its name afterwards.
-So a change waits for no lock, and it happens only if the original is safe or the report can name the loss.
+So a change waits for no lock.  Nothing here stops the bot's change, not even a note that cannot be written.
 """
 
 from __future__ import annotations
 
-import errno
 import hashlib
 import json
 import os
 import re
 import shutil
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from os import lstat as real_lstat
 from os import utime as real_utime
@@ -24,10 +23,8 @@ from typing import Any, Final
 
 from .file_uses import is_older, state_of
 
-#: The directory of a run's copies has this name, followed by a number.
-DIRECTORY_PREFIX: Final = "originals-"
 NOTE_PREFIX: Final = "original-"
-UNFINISHED_PREFIX: Final = "unfinished-copy-"
+_UNFINISHED_PREFIX: Final = "unfinished-copy-"
 #: The files that make up one SQLite database.
 DATABASE_SUFFIXES: Final = ("", "-journal", "-wal", "-shm")
 _NOT_THE_OWNERS: Final = re.compile(r"__pycache__|^/(proc/|sys/|dev/fd/|dev/std)")
@@ -38,15 +35,28 @@ def place_of_copy(path: PurePath) -> PurePath:
     return type(path)(*re.findall(r"[^\\/:?]+", path.drive), *path.parts[1:])
 
 
+def copy_privately(path: str, copy: str) -> None:
+    """Make a new file that only its owner can read, with the dates of ``path``.  A failure leaves no part of it."""
+    status = real_lstat(path)
+    try:
+        with open(path, "rb") as source, open(copy, "xb", opener=_open_privately) as target:
+            shutil.copyfileobj(source, target)
+    except BaseException:
+        _discard(copy)
+        raise
+    # Some file systems have no permissions.
+    with suppress(OSError):
+        real_utime(copy, ns=(status.st_atime_ns, status.st_mtime_ns))
+        os.chmod(copy, status.st_mode & 0o700 | 0o600)
+
+
 class FileKeeper:
-    """Its methods take paths as the bot gives them.  An OSError from them must stop the bot's change."""
+    """Its methods take paths as the bot gives them."""
 
     def __init__(self, directory: str, notes_directory: str, first_start_ns: int) -> None:
         self._directory = directory
         self._notes_directory = notes_directory
         self._first_start_ns = first_start_ns
-        any_run = os.path.normcase(os.path.join(os.path.dirname(directory), DIRECTORY_PREFIX))
-        self._in_any_run = re.compile(rf"{re.escape(any_run)}[0-9]+($|{re.escape(os.sep)})")
         self._thread = threading.local()
 
     def is_at_work(self) -> bool:
@@ -55,68 +65,57 @@ class FileKeeper:
 
     def before_write(self, file: Any) -> None:
         """A write follows links."""
-        if path := self._path_of(file):
-            self._keep(os.path.realpath(path))
+        if path := self._path_of(file, os.path.realpath):
+            self._keep(path)
 
     def before_connect(self, database: Any) -> None:
         """SQLite writes in compiled code, so this is the last moment."""
-        if path := self._path_of(database):
+        if path := self._path_of(database, os.path.realpath):
             for suffix in DATABASE_SUFFIXES:
-                self._keep(os.path.realpath(path) + suffix)
+                self._keep(path + suffix)
 
     def before_remove(self, file: Any) -> None:
         """Of a link, only the link is lost."""
-        if path := self._path_of(file):
-            self._keep(_entry_of(path))
+        if path := self._path_of(file, _entry_of):
+            self._keep(path)
 
     def before_remove_tree(self, top: Any) -> None:
         """``top`` may also be a single file."""
-        if path := self._path_of(top):
-            for each in self._tree(_entry_of(path)):
+        if path := self._path_of(top, _entry_of):
+            for each in _tree(path):
                 self._keep(each)
 
     def before_rename(self, source: Any, target: Any) -> None:
         """The new paths get notes too, or else a moved file would pass for their original."""
-        old = self._path_of(source)
-        new = self._path_of(target)
+        old = self._path_of(source, _entry_of)
+        new = self._path_of(target, _entry_of)
         if not old or not new:
             return
-        old = _entry_of(old)
-        new = _entry_of(new)
-        for each in self._tree(old):
+        for each in _tree(old):
             self._keep(each)
             self._keep(new + each.removeprefix(old))
 
-    def _path_of(self, file: Any) -> str | None:
+    def _path_of(self, file: Any, resolve: Callable[[str], str]) -> str | None:
         """None if there is nothing to keep."""
         try:
             name = os.fsdecode(file)
             # Not `abspath`, which misreads ".." after a link.
             path = name if os.path.isabs(name) else os.path.join(os.getcwd(), name)
-        except (TypeError, OSError):
-            return None  # a descriptor, or a working directory that is gone
-        is_ours = self.is_at_work() or path.startswith(self._notes_directory)
-        return None if is_ours or _NOT_THE_OWNERS.search(path) else path
-
-    def _tree(self, top: str) -> Iterator[str]:
-        if PurePath(self._directory).is_relative_to(top):
-            raise _refusal(top)
-        yield top
-        if not os.path.islink(top):
-            for directory, subdirectories, names in os.walk(top):
-                yield from (os.path.join(directory, name) for name in subdirectories + names)
+            is_ours = self.is_at_work() or path.startswith(self._notes_directory)
+            return None if not name or is_ours or _NOT_THE_OWNERS.search(path) else resolve(path)
+        except (TypeError, ValueError, OSError):
+            return None  # a descriptor, a name that no file can have, or a working directory that is gone
 
     def _keep(self, path: str) -> None:
-        key = os.path.normcase(path)
-        if self._in_any_run.match(key):
-            raise _refusal(path)
-        note = os.path.join(self._notes_directory, NOTE_PREFIX + hashlib.sha256(os.fsencode(key)).hexdigest())
+        key = os.path.normcase(path).encode(errors="surrogatepass")
+        note = os.path.join(self._notes_directory, NOTE_PREFIX + hashlib.sha256(key).hexdigest())
         if os.access(note, os.F_OK):
             return
-        unfinished = os.path.join(self._directory, UNFINISHED_PREFIX + os.urandom(8).hex())
+        unfinished = os.path.join(self._directory, _UNFINISHED_PREFIX + os.urandom(8).hex())
         try:
             self._thread.is_at_work = True
-            self._keep_first(path, note, unfinished)
+            with suppress(OSError):
+                self._keep_first(path, note, unfinished)
         finally:
             _discard(unfinished)
             self._thread.is_at_work = False
@@ -130,15 +129,14 @@ class FileKeeper:
         copy = os.path.join(self._directory, place_of_copy(PurePath(path)))
         obstacle = self._try_copy(path, status, unfinished)
         if _write_first(note, json.dumps([path, state, obstacle])) and not obstacle:
-            # The report names a file that has a note and no copy.
-            with suppress(OSError):
-                os.makedirs(os.path.dirname(copy), exist_ok=True)
-                os.replace(unfinished, copy)
+            # If this fails, the report names the file, which has a note and no copy.
+            os.makedirs(os.path.dirname(copy), exist_ok=True)
+            os.replace(unfinished, copy)
 
     def _status_to_keep(self, path: str) -> os.stat_result | None:
         try:
             status = real_lstat(path)
-        except OSError:
+        except (OSError, ValueError):
             return None
         is_earlier_link = S_ISLNK(status.st_mode) and is_older(status, self._first_start_ns)
         return status if S_ISREG(status.st_mode) or is_earlier_link else None
@@ -150,18 +148,17 @@ class FileKeeper:
         try:
             if S_ISLNK(status.st_mode):
                 return f"it was a link to {os.readlink(path)}"
-            # The bot may have removed the empty directory.
-            os.makedirs(self._directory, 0o700, exist_ok=True)
-            with open(path, "rb") as source, open(copy, "xb", opener=_open_privately) as target:
-                shutil.copyfileobj(source, target)
+            copy_privately(path, copy)
         except OSError as error:
-            _discard(copy)  # a full disk needs the space for the note
             return error.strerror or str(error)
-        # Some file systems have no permissions.
-        with suppress(OSError):
-            real_utime(copy, ns=(status.st_atime_ns, status.st_mtime_ns))
-            os.chmod(copy, status.st_mode & 0o700 | 0o600)
         return ""
+
+
+def _tree(top: str) -> Iterator[str]:
+    yield top
+    if not os.path.islink(top):
+        for directory, subdirectories, names in os.walk(top):
+            yield from (os.path.join(directory, name) for name in subdirectories + names)
 
 
 def _entry_of(path: str) -> str:
@@ -192,7 +189,3 @@ def _open_privately(path: str, flags: int) -> int:
 def _discard(path: str) -> None:
     with suppress(OSError):
         os.remove(path)
-
-
-def _refusal(path: str) -> PermissionError:
-    return PermissionError(errno.EACCES, "the backtest keeps original files there; give it another --output", path)
