@@ -46,6 +46,10 @@ def earlier_files(tmp_path, monkeypatch):
 
 
 def run(*starts, exit_code=0):
+    return unsettled_run(*starts, exit_code=exit_code).settle()
+
+
+def unsettled_run(*starts, exit_code=0):
     """One backtest, in which the bot starts once with each text."""
     notes = Path(tempfile.mkdtemp())
     # The disk's clock must have ticked since the earlier files were written.
@@ -55,17 +59,18 @@ def run(*starts, exit_code=0):
     (notes / "starts").write_bytes(START.pack(notes.stat().st_mtime_ns, 0))
     store = OriginalsStore(OUTPUT, notes)
     packages = {"clock_inside": inside.__path__[0], "matchengine_inside": start_inside.__path__[0]}
-    settings = {"starts_file": notes / "starts", "uses_file": notes / "uses", "originals_directory": store.waiting}
+    settings = {"starts_file": notes / "starts", "uses_file": notes / "uses", "originals_directory": store.directory}
+    settings["waiting_directory"] = store.waiting
     for text in starts:
         command = [sys.executable, "-S", "-c", PRELUDE + text, json.dumps([packages, settings], default=str)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == exit_code, done.stderr
-    return store.settle()
+    return store
 
 
 def contents(originals):
     """The copies by their files' names.  The directory has nothing else."""
-    stored = {each for each in Path(originals.directory).rglob("*") if each.is_file()} if originals.directory else set()
+    stored = {each for each in Path(originals.directory).rglob("*") if each.is_file()}
     assert stored == {Path(copy) for _, copy in originals.kept}
     return {name: Path(copy).read_text() for name, copy in originals.kept}
 
@@ -107,6 +112,13 @@ def test_each_kind_of_change_keeps_the_original(text, names):
     assert originals.lost == ()
     assert (OUTPUT / "originals-1").exists() == bool(names)
     assert not list(Path(tempfile.gettempdir()).glob("matchengine-*"))
+
+
+def test_a_backtest_that_is_killed_leaves_the_originals_beside_the_report():
+    unsettled_run("write('a'); os.remove('dir/a')")
+    run("write('a')")
+    copies = [each for each in (OUTPUT / "originals-1").rglob("*") if each.is_file()]
+    assert sorted(each.read_text() for each in copies) == ["real a", "real dir/a"]
 
 
 def test_later_starts_and_runs_leave_the_first_copy():
@@ -174,7 +186,7 @@ def test_a_copy_that_cannot_be_stored_stays_where_the_report_says():
     originals = run("shutil.rmtree('backtest'); write('backtest')")
     [(name, reason)] = originals.lost
     assert name == "backtest/own"
-    assert Path(reason.removeprefix("File exists; save it from ")).read_text() == "real backtest/own"
+    assert Path(reason.removeprefix("Not a directory; save it from ")).read_text() == "real backtest/own"
 
 
 @pytest.mark.parametrize("mode", ["wal", "delete"])

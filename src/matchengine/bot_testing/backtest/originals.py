@@ -1,8 +1,8 @@
 """The directory in which a run keeps the originals of the files that its bot changes.
 
-Rules of this file.  While the bot runs, its copies wait in a temporary directory, since it may clear the report's.
-That directory is removed only once each copy has been stored.  Each run that has copies takes a new directory, which
-only its owner can enter.  A copy of an earlier run that the bot has changed or removed goes back to its place.
+Rules of this file.  Each run takes a new directory, which only its owner can enter.  The bot may clear it, so the
+copies also wait in a temporary directory, from which the run's own is filled anew at the end.  The temporary one is
+removed only once each copy has been stored.  A copy of an earlier run that the bot has changed goes back too.
 """
 
 from __future__ import annotations
@@ -49,34 +49,33 @@ class Originals(NamedTuple):
 
 
 class OriginalsStore:
-    """Takes the copies of one run from the directory ``waiting`` to the report's directory."""
+    """Takes the copies of one run from ``waiting`` to ``directory``, which is in the report's directory."""
 
     def __init__(self, output: Path, notes_directory: Path) -> None:
         self.waiting = Path(mkdtemp(prefix=f"matchengine-{_DIRECTORY_PREFIX}"))
         self._output = output.resolve()
         self._notes_directory = notes_directory
-        self._directory: Path | None = None
+        self.directory = _new_directory(self._output)
 
     def settle(self) -> Originals:
         """Once the bot has ended, store the copies of the files that it has changed.  Repeat it if interrupted."""
         changed, lost = self._read_notes()
         kept = []
         unstored = []
-        # The earlier runs' directories come back first, so that this run's gets a higher number.
-        for path in sorted(changed, key=lambda each: self._earlier_directory_of(each) is None):
+        shutil.rmtree(self.directory, ignore_errors=True)
+        for path in changed:
             try:
                 if earlier_directory := self._earlier_directory_of(path):
                     self._store(path, earlier_directory, Path(path))
                 else:
-                    directory = self._own_directory()
-                    copy = directory / place_of_copy(Path(path))
-                    self._store(path, directory, copy)
+                    copy = self.directory / place_of_copy(Path(path))
+                    self._store(path, self.directory, copy)
                     kept.append((shown_path(path), shown_path(str(copy))))
             except OSError as error:
                 unstored.append((shown_path(path), f"{error.strerror}; save it from {self._waiting_copy_of(path)}"))
         if not unstored:
             shutil.rmtree(self.waiting, ignore_errors=True)
-        return Originals(shown_path(str(self._directory or "")), tuple(sorted(kept)), tuple(sorted(lost + unstored)))
+        return Originals(shown_path(str(self.directory)), tuple(sorted(kept)), tuple(sorted(lost + unstored)))
 
     def _read_notes(self) -> tuple[list[str], list[tuple[str, str]]]:
         """The changed files that have a copy, and the others, each with the reason."""
@@ -99,12 +98,6 @@ class OriginalsStore:
         in_output = (each for each in Path(path).parents if each.parent == self._output)
         return next((each for each in in_output if _DIRECTORY_NAME.fullmatch(each.name)), None)
 
-    def _own_directory(self) -> Path:
-        """The first call makes it."""
-        if self._directory is None:
-            self._directory = _new_directory(self._output)
-        return self._directory
-
     def _store(self, path: str, directory: Path, copy: Path) -> None:
         directory.mkdir(0o700, parents=True, exist_ok=True)
         copy.parent.mkdir(parents=True, exist_ok=True)
@@ -120,7 +113,7 @@ def _new_directory(output: Path) -> Path:
     while True:
         number += 1
         directory = output / f"{_DIRECTORY_PREFIX}{number}"
-        with suppress(FileExistsError):  # another run has ended at the same time
+        with suppress(FileExistsError):  # another run has begun at the same time
             directory.mkdir(0o700)
             return directory
 

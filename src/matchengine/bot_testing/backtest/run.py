@@ -157,7 +157,8 @@ class _Run:
             starts_file=str(directory / "starts"),
             time_file=str(directory / "time"),
             uses_file=str(self._uses_file),
-            originals_directory=str(self._originals_store.waiting),
+            originals_directory=str(self._originals_store.directory),
+            waiting_directory=str(self._originals_store.waiting),
         )
         bot = prepare_bot(
             directory,

@@ -53,8 +53,9 @@ def copy_privately(path: str, copy: str) -> None:
 class FileKeeper:
     """Its methods take paths as the bot gives them."""
 
-    def __init__(self, directory: str, notes_directory: str, first_start_ns: int) -> None:
+    def __init__(self, directory: str, waiting_directory: str, notes_directory: str, first_start_ns: int) -> None:
         self._directory = directory
+        self._waiting_directory = waiting_directory
         self._notes_directory = notes_directory
         self._first_start_ns = first_start_ns
         self._thread = threading.local()
@@ -109,9 +110,9 @@ class FileKeeper:
     def _keep(self, path: str) -> None:
         key = os.path.normcase(path).encode(errors="surrogatepass")
         note = os.path.join(self._notes_directory, NOTE_PREFIX + hashlib.sha256(key).hexdigest())
-        if os.access(note, os.F_OK):
+        if os.access(note, os.F_OK) or PurePath(path).is_relative_to(self._directory):
             return
-        unfinished = os.path.join(self._directory, _UNFINISHED_PREFIX + os.urandom(8).hex())
+        unfinished = os.path.join(self._waiting_directory, _UNFINISHED_PREFIX + os.urandom(8).hex())
         try:
             self._thread.is_at_work = True
             with suppress(OSError):
@@ -126,12 +127,25 @@ class FileKeeper:
             _write_first(note, "")
             return
         state = state_of(path)
-        copy = os.path.join(self._directory, place_of_copy(PurePath(path)))
+        copy = os.path.join(self._waiting_directory, place_of_copy(PurePath(path)))
         obstacle = self._try_copy(path, status, unfinished)
         if _write_first(note, json.dumps([path, state, obstacle])) and not obstacle:
             # If this fails, the report names the file, which has a note and no copy.
             os.makedirs(os.path.dirname(copy), exist_ok=True)
             os.replace(unfinished, copy)
+            self._copy_beside_report(path, copy)
+
+    def _copy_beside_report(self, path: str, waiting_copy: str) -> None:
+        """The owner finds the original there also if the backtest is killed."""
+        # A bot that is emptying the report's directory would fail if new files appeared in it.
+        if PurePath(path).is_relative_to(os.path.dirname(self._directory)):
+            return
+        copy = os.path.join(self._directory, place_of_copy(PurePath(path)))
+        unfinished = os.path.join(self._directory, _UNFINISHED_PREFIX + os.urandom(8).hex())
+        os.makedirs(self._directory, 0o700, exist_ok=True)
+        os.makedirs(os.path.dirname(copy), exist_ok=True)
+        copy_privately(waiting_copy, unfinished)
+        os.replace(unfinished, copy)
 
     def _status_to_keep(self, path: str) -> os.stat_result | None:
         try:

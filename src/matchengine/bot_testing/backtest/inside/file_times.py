@@ -51,7 +51,9 @@ class FileTimes:
         self._first_start_ns, _ = self._starts[0]
         self._began_ns, _ = self._starts[-1]
         self._uses = FileUses(settings.uses_file, self._first_start_ns)
-        self._keeper = FileKeeper(settings.originals_directory, self._own_directory, self._first_start_ns)
+        self._keeper = FileKeeper(
+            settings.originals_directory, settings.waiting_directory, self._own_directory, self._first_start_ns
+        )
         #: The date that each watched path had at its last check, in the order of their changes.
         self._watched: dict[str, int] = {}
         #: For files without a record, by device and inode: the date on the disk, and the time of the bot's first look.
