@@ -39,6 +39,12 @@ def test_the_fault_is_on_by_default():
     assert Fault.AMNESIA in ALL
 
 
+def test_the_founder_keeps_its_disk_while_the_second_voter_is_in_debt():
+    result = run(Plan(seed=1637111011, steps=1718, nodes=3, keep=(1, 2, 19, 24)))
+    assert result.failure is None
+    assert not result.counts.get(Situation.SOLE_FOUNDER)
+
+
 @pytest.mark.ci
 def test_every_situation_occurs_and_every_rule_holds(monkeypatch):
     with_habits(like(plain, forgetful))(monkeypatch)

@@ -18,10 +18,12 @@ from matchengine.testing.simulator.unsafe_wipes import (
     has_abandoned_change,
     has_open_promise,
     has_unseen_change,
+    is_last_without_debt,
 )
 from matchengine.testing.simulator.world import World
 
 _POLL_US: Final = 20 * MS
+_UNSAFE_WIPES: Final = (could_found_again, has_unseen_change, has_abandoned_change, is_last_without_debt)
 
 
 class Situation(StrEnum):
@@ -121,7 +123,7 @@ class Amnesia:
         world = self._world
         if host.is_damaged or host.is_kept_down or not world.operator.may_wipe(host):
             return ""
-        if any(is_unsafe(world, host) for is_unsafe in (could_found_again, has_unseen_change, has_abandoned_change)):
+        if any(is_unsafe(world, host) for is_unsafe in _UNSAFE_WIPES):
             return ""
         # A sole founder would found a second cluster, which no other voter could prevent.
         keeps_members = host.has_founded and len(world.founders) > 1 and chance.happens(0.5)

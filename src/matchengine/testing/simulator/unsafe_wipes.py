@@ -48,6 +48,13 @@ def has_abandoned_change(cluster: Cluster, wiped: SimulatedHost) -> bool:
     return any(_could_hide(cluster, wiped, each, newest) for each in held if each != agreed[-1])
 
 
+def is_last_without_debt(cluster: Cluster, wiped: SimulatedHost) -> bool:
+    """Whether all other voters are in debt, as a new one is.  None could vouch, so all would wait for an operator."""
+    is_in_debt = cluster.checkers.seen.is_in_debt
+    without_debt = ([voter for voter in each.voters() if not is_in_debt(voter)] for each in wiped.configurations())
+    return [wiped.id] in without_debt
+
+
 def _could_hide(cluster: Cluster, wiped: SimulatedHost, configuration: Configuration, entry: Entry) -> bool:
     """Whether a majority of the other voters in ``configuration`` would answer without knowing of ``entry``."""
     others = [voter for voter in configuration.voters() if voter != wiped.id]
