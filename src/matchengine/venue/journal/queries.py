@@ -97,7 +97,9 @@ def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -
         return with_gaps(view, page, gaps, query)
     last, gaps = _find_order(view, query, until)
     if not last:
-        return with_gaps(view, Page([], paging.after), gaps_within(view, gaps, match), query)
+        # An order may have had the client id in a gap of any time, and have later reports under another id.
+        relevant = gaps if query.cl_ord_id else gaps_within(view, gaps, match)
+        return with_gaps(view, Page([], paging.after), relevant, query)
     order = unpack_full_report(last)
     match = replace(match, key=order.account, last_order_id=min(match.last_order_id, order.order_id))
     match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
