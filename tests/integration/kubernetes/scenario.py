@@ -211,13 +211,14 @@ class Scenario:
         self.wipe([name for name in NODES if name != "venue-voter-2"])
         assert "nothing was founded" in self.shell("kubectl exec venue-voter-0 -- matchengine cluster init")
         self.shell(RECOVER.text)
-        assert self.members()["venue-voter-0"]["cluster_id"] == identity
+        recovered = self.members()["venue-voter-0"]["cluster_id"]
+        assert identity != recovered == self.members()["venue-voter-2"]["cluster_id"]
         assert asyncio.run(orders_on_record()) == orders
 
         self.wipe(NODES)
         self.shell(RESTORE.changed({"--engine matchengine": f"--engine {self.engine}"}).text)
         restored = self.members()["venue-voter-2"]["cluster_id"]
-        assert restored != identity and asyncio.run(orders_on_record()) == orders
+        assert restored not in (identity, recovered) and asyncio.run(orders_on_record()) == orders
         self.shell(CONTINUE.changed({"IDENTITY": restored}).text)
         assert query(self.database, "SELECT count(*) FROM matchengine.export_breaks") == [(1,)]
         until(lambda: (pod := self.pod("venue-export-postgres")) and pod.is_ready, "the exporter is ready")
