@@ -346,7 +346,7 @@ def test_a_bot_that_removes_the_reports_directory_gets_its_report_and_all_origin
 
 
 def test_the_report_is_written_if_its_directory_is_gone():
-    run_text("buy(); os.rmdir('backtest')", options=FOR_AN_HOUR)
+    run_text("import shutil; buy(); shutil.rmtree('backtest')", options=FOR_AN_HOUR)
     assert sorted(os.listdir("backtest")) == ["closed_trades.csv", "fills.csv", "report.html"]
 
 
