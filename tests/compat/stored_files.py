@@ -21,6 +21,7 @@ import stored_fees
 import stored_futures
 import stored_machines
 import stored_markets
+import stored_recovery
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
@@ -188,6 +189,7 @@ def write(folder):
                 must(exchange.run(f"access revoke-key {keys[2]['apiKey']}"))
         stored_venue.write(folder, engine)
         stored_machines.write(folder, engine)
+        stored_recovery.write(folder, engine)
     stored_futures.write(folder)
     stored_candles.write(folder)
     stored_markets.write(folder)
@@ -266,6 +268,7 @@ KINDS = {
     **stored_machines.KINDS,
     **stored_markets.KINDS,
     **stored_fees.KINDS,
+    **stored_recovery.KINDS,
 }
 
 
