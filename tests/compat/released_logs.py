@@ -46,7 +46,7 @@ LEVELS = [
     Levels(7, 11),
     Levels(7, 12),
     Levels(8, 13),
-    Levels(9, 13),
+    Levels(9, 14),
 ]
 SECOND_NS = 1_000_000_000
 OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)

@@ -12,9 +12,9 @@ from random import Random
 from implementations import ReferenceEngine, limited_work
 from random_histories import events
 from random_money import MoneyMarket
-from told_events import described, difference, play
+from told_events import EndlessBatchError, described, difference, play
 
-from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL
+from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL, SPENT_FUNDS
 from matchengine.exchange.matching_engine import MatchingEngine
 
 #: The first and the last level.  From below the kernel's, the reference book hands over to it on the way.
@@ -28,6 +28,8 @@ LEVELS = (
     (0, NEWEST_LEVEL),
     (3, NEWEST_LEVEL),
 )
+#: The units of work for one batch.  Without this bound, an endless batch would fill the memory and name no seed.
+MAX_WORK = 500_000
 
 
 def on_kernel(seed, **options):
@@ -38,8 +40,15 @@ def on_kernel(seed, **options):
     for index, event in enumerate(
         events(seed, engine, last, market_type=partial(MoneyMarket, recorded=recorded), **options), 1
     ):
-        with limited_work(chance.choice((1, 2, 5, 30, 10_000))):
-            told = play(engine, event, index, is_few=chance.random() < 0.5)
+        work = chance.choice((1, 2, 5, 30, 10_000))
+        try:
+            with limited_work(work):
+                told = play(engine, event, index, is_few=chance.random() < 0.5, max_steps=MAX_WORK // work)
+        except EndlessBatchError:
+            # Below this level, a buy from its own account can make a fill for each lot.  The history ends there.
+            if engine.level < SPENT_FUNDS:
+                return
+            raise
         # Rows are kept in pools, where not even a sanitizer notices the use of a free one.
         engine.check()
         recorded += filter(None, [told.get("full reports")])

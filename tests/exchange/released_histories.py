@@ -41,6 +41,8 @@ COUNTS = {
     (11, 12): 8,
     (13, 13): 24,
     (12, 13): 8,
+    (14, 14): 24,
+    (13, 14): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [

@@ -23,10 +23,12 @@ from matchengine.exchange.types import NO_OWN_RATE, CommandType, ExecType, Limit
 from tiers import ci
 
 SEEDS = range(96)
+#: In these histories, a market buy from its own account was endless.
+FOUND_SEEDS = (749130861, 749131401, 749133021)
 
 
 @needs_kernel
-@pytest.mark.parametrize("seed", [*SEEDS[:12], *ci(SEEDS[12:])])
+@pytest.mark.parametrize("seed", [*SEEDS[:12], *FOUND_SEEDS, *ci(SEEDS[12:])])
 def test_in_a_random_history(seed):
     compare(seed)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from itertools import zip_longest
 
@@ -13,7 +14,11 @@ from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, REPORT
 from matchengine.exchange.types import MAX_INT64, Limit, Rule, Side
 
 
-def play(engine, event, index, is_few=False):
+class EndlessBatchError(AssertionError):
+    """A batch took more steps than it was allowed."""
+
+
+def play(engine, event, index, is_few=False, max_steps=sys.maxsize):
     """What the engine tells at an event, by name.  With ``is_few``, few orders go the short way."""
     if isinstance(event, Rise):
         engine.raise_level(event.level)
@@ -25,7 +30,7 @@ def play(engine, event, index, is_few=False):
     if isinstance(event, Look):
         return _look(engine, event, index) | {"snapshot": b"".join(engine.snapshot()), "hash": engine.state_hash()}
     return {
-        "answer": _answer(engine, event, index, is_few),
+        "answer": _answer(engine, event, index, is_few, max_steps),
         "notices": b"".join(engine.take_notices()),
         "full reports": b"".join(engine.take_full_reports()),
         "updates": b"".join(engine.take_updates()),
@@ -37,14 +42,15 @@ def play(engine, event, index, is_few=False):
     }
 
 
-def _answer(engine, event, index, is_few):
+def _answer(engine, event, index, is_few, max_steps):
     begin = engine.begin_few if is_few else engine.begin
     execution = begin(event.packed, event.time, event.granted, index)
     if isinstance(execution, bytes):
         return execution
-    while (chunks := execution.step()) is None:
-        pass
-    return b"".join(chunks)
+    for _ in range(max_steps):
+        if (chunks := execution.step()) is not None:
+            return b"".join(chunks)
+    raise EndlessBatchError(f"event {index} takes more than {max_steps} steps: {described(event)}")
 
 
 def _look(engine, event, index):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 #: The highest level that this version can execute.
-NEWEST_LEVEL: Final = 13
+NEWEST_LEVEL: Final = 14
 #: The lowest level that the kernel executes.  The reference book executes every level.
 KERNEL_LEVEL: Final = 6
 
@@ -171,3 +171,7 @@ MORE_LISTINGS: Final = 12
 ACCOUNT_FEES: Final = 13
 #: An order by amount can have a price limit.
 LIMITED_AMOUNTS: Final = 13
+
+#: A market buy or a buy by amount ends when its funds cut a fill in time priority short, even if that fill returns
+#: the money to its account.
+SPENT_FUNDS: Final = 14

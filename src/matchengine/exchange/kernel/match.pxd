@@ -32,7 +32,7 @@ cdef inline void begin(State* state, const Order* order, int64_t price, uint8_t 
     cdef Taker* taker = &state.taker
     taker.order, taker.price, taker.self_trade, taker.remainder = slot_of(state, order), price, self_trade, remainder
     taker.first_price = taker.shared = taker.min_quantity = taker.budget = 0
-    taker.sharer = taker.has_traded = taker.is_triggered = taker.may_wait = 0
+    taker.sharer = taker.has_traded = taker.is_spent = taker.is_triggered = taker.may_wait = 0
     state.tasks |= AIMING
 
 
@@ -99,7 +99,7 @@ cdef inline void go_on(State* state) noexcept:
     elif _is_prevented(state, order, maker.order):
         _prevent(state, order, maker.order)
     else:
-        _trade(state, order, maker.order, price, min(most, maker.order.shown))
+        _take(state, order, maker.order, price, most)
     if not most or not order.leaves:
         _finish(state, instrument, order)
 
@@ -127,7 +127,11 @@ cdef inline int64_t _max_at(State* state, const Instrument* instrument, Order* o
             reserve.resize(state, order, most)
             report.changed(state, order, EXEC_RESTATED, 0, 0)
     if most and pays_as_it_goes(order):
-        most = min(most, _payable(state, instrument, order, price))
+        # A trade with the buyer's own account returns the money, which would pay for the same fill again and again.
+        if taker.is_spent and state.level >= SPENT_FUNDS:
+            most = 0
+        else:
+            most = min(most, _payable(state, instrument, order, price))
         taker.remainder = taker.remainder if most else INSUFFICIENT_FUNDS
     return most
 
@@ -163,6 +167,12 @@ cdef inline int64_t _floating_price(const State* state, const Instrument* instru
 
 cdef inline bint _is_prevented(const State* state, const Order* order, const Order* maker) noexcept:
     return state.taker.self_trade and names.is_one_owner(state, order, maker)
+
+
+cdef inline void _take(State* state, Order* order, Order* maker, int64_t price, int64_t most) noexcept:
+    """Trade as much of a maker's slice as ``most`` allows."""
+    state.taker.is_spent = most < maker.shown
+    _trade(state, order, maker, price, min(most, maker.shown))
 
 
 cdef inline void _trade(State* state, Order* order, Order* maker, int64_t price, int64_t quantity) noexcept:
@@ -211,7 +221,7 @@ cdef inline void _share(
     cdef Order* maker = order_at(state, taker.sharer or level.first)
     if not taker.sharer:
         if book.is_top(instrument, maker) and not _is_prevented(state, order, maker):
-            _trade(state, order, maker, maker.price, min(most, maker.shown))
+            _take(state, order, maker, maker.price, most)
             return
         if <uint128_t> most >= level.shown:
             taker.shared = level.key  # all of them will be filled

@@ -224,6 +224,8 @@ cdef struct Taker:
     # The price of its first trade, until stops have been compared with it; its others lie between that and the last.
     int64_t first_price
     bint has_traded
+    # Whether a fill has left a part of the maker's slice: the taker then has no quantity or no funds left.
+    bint is_spent
     # While ACTIVATING: the instrument of its last trade.  The order itself may have ended.
     uint32_t instrument
     # Pro rata: the key of the level that has been shared, the next order to get a share, and the terms of the ratio.

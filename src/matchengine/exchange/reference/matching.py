@@ -204,6 +204,8 @@ class Matching:
         last_key = reach.last_key
         # Each price level is allocated pro rata only once; the remainder is then filled in time priority.
         shared_key = 0
+        # A trade with the buyer's own account returns the money, which would pay for the same fill again and again.
+        is_spent = False
         self._is_first_trade = True
         if self.is_barred(book, book.first_maker(side, pegs, limit, reach.band)):
             return self._meet_band(book, taker)
@@ -220,7 +222,7 @@ class Matching:
                 return reach.reason(first.key, self._state.clearance)
             if taker.budget is not None and not self._fit_budget(taker, taker.budget // price):
                 break
-            quantity = self._payable(taker, price)
+            quantity = 0 if is_spent else self._payable(taker, price)
             if not quantity:
                 return Reason.INSUFFICIENT_FUNDS
             is_own = self._is_own(taker, maker, self_trade)
@@ -234,6 +236,7 @@ class Matching:
                 self._prevent(book, taker, maker, self_trade)
                 yield
             else:
+                is_spent = quantity < maker.shown and self._state.level >= levels.SPENT_FUNDS
                 yield from self._fill(book, taker, maker, price, min(quantity, maker.shown))
         return NO_REASON
 
