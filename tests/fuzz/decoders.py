@@ -29,7 +29,7 @@ from google_crc32c import extend
 
 from matchengine.cli.entry_text import entry_text
 from matchengine.errors import CorruptionError, DataDirError, EngineError, InputError, NewerVersionError
-from matchengine.exchange import layout
+from matchengine.exchange import gateway_sessions, layout, money_codec
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -389,8 +389,16 @@ def _engine() -> MatchingEngine:
 
 def _read_answer(answer: bytes) -> None:
     version, kind, reserved, count, _ = layout.ANSWER_HEADER.unpack_from(answer)
-    size = layout.REPORT.size if kind == layout.KIND_ORDERS else layout.INSTRUMENT_ANSWER.size
-    assert (version, reserved, len(answer)) == (1, 0, layout.ANSWER_HEADER.size + count * size)
+    body = answer[layout.ANSWER_HEADER.size :]
+    if kind in layout.MONEY_KINDS:
+        records = money_codec.unpack_outcomes(answer)
+    elif kind == layout.KIND_SESSIONS:
+        records = gateway_sessions.read_answer(answer)
+    elif kind == layout.KIND_ORDERS:
+        records = [*layout.REPORT.iter_unpack(body)]
+    else:
+        records = [*layout.INSTRUMENT_ANSWER.iter_unpack(body)]
+    assert (version, reserved, count) == (1, 0, len(records))
 
 
 def _exchange_snapshot(data: bytes) -> None:
@@ -736,6 +744,7 @@ DECODERS: dict[str, Decoder] = {
                 layout.COMMAND.pack(ord("G"), 0, 0, 3, 0, 7, 0, 60, 3, 90, 9),
             ),
             layout.BATCH_HEADER.pack(1, 2, 0, 1) + Instrument(3, "NEW", 3, 2, 1, 10).pack(),
+            money_codec.pack_asset("USD", 2),
         ),
     ),
     "batch of any kind": Decoder(full_exchange.run_batch, (NewerLayoutError,), full_exchange.BATCHES),
