@@ -36,6 +36,14 @@ class SimulatedLoop(asyncio.SelectorEventLoop):
         self._timeline.at(due_us, self._enter, self._run_until_idle)
         return super().call_at(due_us / SECOND, *arguments, **options)
 
+    def run_in_executor(self, _executor, function, *arguments):
+        """A thread would end at a real time, when no event of the timeline wakes the loop."""
+
+        async def call():
+            return function(*arguments)
+
+        return self.create_task(call())
+
     def start(self, work):
         """A task that nobody awaits."""
         task = self.create_task(work)

@@ -134,6 +134,12 @@ def test_every_rule_holds_when_a_batch_fails_after_the_end_of_its_stream(monkeyp
     counts_of(Exchange(), 581443539, faults=FAULTS)
 
 
+@pytest.mark.ci
+def test_every_rule_holds_when_a_late_repetition_needs_the_journals_files(monkeypatch):
+    with_habits(with_ids)(monkeypatch)
+    counts_of(Exchange(), 414040266, faults=FAULTS)
+
+
 @pytest.mark.nightly
 @both
 def test_every_rule_holds_on_fresh_seeds(monkeypatch, search, workload):
