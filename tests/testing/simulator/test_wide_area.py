@@ -105,6 +105,11 @@ def test_a_follower_that_catches_up_only_on_fast_links_fails_the_run(monkeypatch
     assert "applies nothing on slow links" in str(failure)
 
 
+@pytest.mark.ci
+def test_sessions_open_although_only_one_entry_is_committed_in_each_round_trip():
+    assert run(Plan(414040566)).failure is None
+
+
 @pytest.mark.nightly
 def test_every_rule_holds_with_fresh_seeds(search):
     """The search with all kinds of faults has a wide area in only one of six seeds."""

@@ -16,6 +16,7 @@ from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, S
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, MovedError
 from matchengine.replication.client.commands.failover import SessionDriver
+from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
@@ -336,7 +337,9 @@ class SimulatedSession:
             done(Opened(result.value, result.status) if isinstance(result, SessionAnswer) else failure(error))
 
         identity = self.client.identity
-        self.call(address, lambda services, reply: services.open_session(identity, self._name, reply), heard)
+        # Each attempt adds an entry.  On slow links, the short timeout would add them faster than they are committed.
+        timeout_s = ATTEMPT_S if self._network.wide_area is None else TIMEOUT_S + ATTEMPT_S
+        self.call(address, lambda services, reply: services.open_session(identity, self._name, reply), heard, timeout_s)
 
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
@@ -376,9 +379,11 @@ class SimulatedSession:
         self._lone = None
         self.client.over(error)
 
-    def call(self, address: str, ask: Callable[[SimulatedServices, Reply], None], done: Reply) -> None:
+    def call(
+        self, address: str, ask: Callable[[SimulatedServices, Reply], None], done: Reply, timeout_s: float = ATTEMPT_S
+    ) -> None:
         """Ask the services of one node, with a client's timeout."""
-        self._network.call(self.client.id, address, round(ATTEMPT_S * SECOND), ask, done)
+        self._network.call(self.client.id, address, round(timeout_s * SECOND), ask, done)
 
 
 class _Lone:
