@@ -45,6 +45,12 @@ def test_the_founder_keeps_its_disk_while_the_second_voter_is_in_debt():
     assert not result.counts.get(Situation.SOLE_FOUNDER)
 
 
+def test_the_last_old_voter_that_knows_of_a_new_one_keeps_its_disk(monkeypatch):
+    with_habits(like(plain, grown))(monkeypatch)
+    plan = Plan(414040327, 7500, nodes=5, faults=FAULTS, keep=(4, 8, 11, 13, 17, 18, 19, 20))
+    assert run(plan).failure is None
+
+
 @pytest.mark.ci
 def test_every_situation_occurs_and_every_rule_holds(monkeypatch):
     with_habits(like(plain, forgetful))(monkeypatch)

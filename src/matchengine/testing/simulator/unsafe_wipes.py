@@ -56,9 +56,15 @@ def is_last_without_debt(cluster: Cluster, wiped: SimulatedHost) -> bool:
 
 
 def _could_hide(cluster: Cluster, wiped: SimulatedHost, configuration: Configuration, entry: Entry) -> bool:
-    """Whether a majority of the other voters in ``configuration`` would answer without knowing of ``entry``."""
+    """Whether enough of the other voters in ``configuration`` would answer without knowing of ``entry``.
+
+    A majority is enough if they are witnesses.  If all of them answer, some may be in debt.
+    """
+    claims = cluster.checkers.seen.claims
     others = [voter for voter in configuration.voters() if voter != wiped.id]
-    return _is_majority([voter for voter in others if _is_witness_without(cluster, voter, entry)], others)
+    witnesses = [voter for voter in others if _is_witness_without(cluster, voter, entry)]
+    is_held = any(claims[voter].holds(entry.index, entry.term) for voter in others if voter in claims)
+    return _is_majority(witnesses, others) or (bool(witnesses) and not is_held)
 
 
 def _is_witness_without(cluster: Cluster, server: ServerId, entry: Entry) -> bool:
