@@ -64,7 +64,8 @@ def _could_hide(cluster: Cluster, wiped: SimulatedHost, configuration: Configura
     others = [voter for voter in configuration.voters() if voter != wiped.id]
     witnesses = [voter for voter in others if _is_witness_without(cluster, voter, entry)]
     is_held = any(claims[voter].holds(entry.index, entry.term) for voter in others if voter in claims)
-    return _is_majority(witnesses, others) or (bool(witnesses) and not is_held)
+    do_all_lack_it = bool(witnesses) and not is_held
+    return _is_majority(witnesses, others) or do_all_lack_it
 
 
 def _is_witness_without(cluster: Cluster, server: ServerId, entry: Entry) -> bool:
