@@ -98,6 +98,11 @@ class BotFleet:
         return self._beliefs.resent_after_start > 0 and self._beliefs.resent_after_listing > 0
 
     @property
+    def needs_gateway_restart(self) -> bool:
+        """See :attr:`Resenders.needs_restart`."""
+        return self._resenders is not None and self._resenders.needs_restart
+
+    @property
     def _accounts(self) -> list[int]:
         return [gateway.bot.account for gateway in self.gateways]
 

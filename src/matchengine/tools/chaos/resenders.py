@@ -70,6 +70,15 @@ class Resenders:
         self._unanswered: dict[int, _Order] = {}
         self._answered: dict[int, _Order] = {}
 
+    @property
+    def needs_restart(self) -> bool:
+        """Whether no confirmed order was resent after a start of the gateway yet, and one would be after a restart now.
+
+        On a busy machine, a gateway that is killed again and again confirms nothing.
+        """
+        has_confirmed = any(order.confirmed_by == self._gateway.pid for order in self._answered.values())
+        return has_confirmed and not self._beliefs.resent_after_start
+
     async def run(self) -> None:
         """Send bursts, until cancelled."""
         while True:

@@ -431,7 +431,7 @@ class _Run:
     def _lacks(self, kind: FaultKind) -> bool:
         """Whether a fault of this kind would be the first, or would add to the least that the run must contain."""
         done = self._faults.done
-        needs_restart = kind is FaultKind.WEB_GATEWAY and self._lacks_resends()
+        needs_restart = kind is FaultKind.WEB_GATEWAY and self._lacks_resends() and self._bots.needs_gateway_restart
         return kind not in done or done.total() < self._options.least.faults or needs_restart
 
     def _lacks_resends(self) -> bool:
