@@ -7,9 +7,11 @@ arrived whole before the first turn, which decides the size of each batch.  The 
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import json
 import re
 import socket
+import termios
 import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterator
@@ -92,6 +94,23 @@ class _Process:
         return threads
 
 
+def _has_bytes_under_way() -> bool:
+    """Whether a socket of this process has written bytes that the other end has not acknowledged."""
+    for descriptor in Path("/proc/self/fd").iterdir():
+        # It may have been closed, or be a listener.
+        with suppress(OSError):
+            if descriptor.is_socket() and any(fcntl.ioctl(int(descriptor.name), termios.TIOCOUTQ, bytes(4))):
+                return True
+    return False
+
+
+async def _until_delivered() -> None:
+    """TCP may hold back a part of what a client has written, also on loopback.  That part would be a further batch."""
+    async with asyncio.timeout(_TIMEOUT_S):
+        while _has_bytes_under_way():  # noqa: ASYNC110 - the system has no event for this
+            await asyncio.sleep(_POLL_S)
+
+
 class Lockstep:
     """Controls the nodes and gateways that are started with its ``release``."""
 
@@ -120,6 +139,7 @@ class Lockstep:
         profiles = defaultdict[str, Profile](Counter)
         responses = asyncio.ensure_future(send())
         await asyncio.sleep(_CLIENTS_S)
+        await _until_delivered()
         for _ in range(_MAX_STEPS):
             await asyncio.to_thread(self._run_one_step, profiles)
             await asyncio.wait([responses], timeout=_CLIENTS_S)

@@ -74,6 +74,25 @@ def test_the_functions_that_differ_most_come_first_also_if_one_version_lacks_the
     ]
 
 
+HELD_BACK = """
+import asyncio, socket
+from benchmarks.lockstep import _until_delivered
+
+listener = socket.create_server(("127.0.0.1", 0))
+client = socket.create_connection(listener.getsockname())
+gateway, _ = listener.accept()
+client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # for 200 ms
+client.sendall(b"order")
+asyncio.run(_until_delivered())
+print(gateway.recv(9, socket.MSG_DONTWAIT).decode())
+"""
+
+
+def test_a_wave_waits_for_the_orders_that_tcp_holds_back():
+    # In a process of its own, because the wait is for all sockets of a process.
+    assert subprocess.check_output([sys.executable, "-c", HELD_BACK], cwd=ROOT, text=True) == "order\n"
+
+
 def test_a_function_is_counted_without_its_callees():
     lines = ["events: Ir", "ob=/src/kernel.cpython-311-x86_64-linux-gnu.so"]
     lines += ["fn=__pyx_f_11matchengine_8exchange_6kernel_8commands_run", "0 70"]
