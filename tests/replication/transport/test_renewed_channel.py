@@ -63,6 +63,31 @@ async def test_a_node_that_is_down_is_dialed_only_while_somebody_waits_for_it(mo
     await server.stop(None)
 
 
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_a_channel_that_begins_to_dial_late_is_replaced_too(is_cancelled):
+    """In a process that has stood still, the check comes before gRPC has begun the call."""
+    call = asyncio.get_running_loop().create_future()
+    late = Mock(close=AsyncMock(), unary_unary=lambda _method: lambda: call)
+    late.get_state.return_value = grpc.ChannelConnectivity.IDLE
+    fresh = Mock(close=AsyncMock())
+
+    def run_due_check():
+        if channel._dialing_check is not None:
+            channel._dialing_check.cancel()
+            channel._check_dialing()
+
+    async with RenewedChannel(iter([late, fresh]).__next__) as channel:
+        channel.unary_unary("/no/method")()
+        if is_cancelled:
+            call.cancel()
+        for _ in range(1 if is_cancelled else 3):
+            run_due_check()
+        late.get_state.return_value = grpc.ChannelConnectivity.TRANSIENT_FAILURE
+        call.cancel()
+        run_due_check()
+        assert channel.newest is fresh
+
+
 async def test_a_call_after_the_close_does_not_reach_grpc():
     """gRPC would register the method in the memory of the channel, which it has freed."""
     plain = Mock(close=AsyncMock())

@@ -121,7 +121,6 @@ class RenewedChannel:
             self._check_dialing_later()
 
     def _check_dialing_later(self) -> None:
-        self._has_new_calls = False
         self._dialing_check = asyncio.get_running_loop().call_later(_UNUSED_S, self._check_dialing)
 
     def _check_dialing(self) -> None:
@@ -133,13 +132,13 @@ class RenewedChannel:
         if self._name is not None:
             self._follow_name(self._name)
         state = self.newest.get_state()
-        if self._has_new_calls or state is grpc.ChannelConnectivity.CONNECTING:
+        # gRPC begins to dial some time after a call, so a channel with a new or waiting call may still look idle.
+        is_awaited = state is not grpc.ChannelConnectivity.READY and not all(call.done() for call in self._calls)
+        if self._has_new_calls or is_awaited or state is grpc.ChannelConnectivity.CONNECTING:
+            self._has_new_calls = False
             self._check_dialing_later()
         elif state is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
-            if all(call.done() for call in self._calls):
-                self.replace(self.make())
-            else:
-                self._check_dialing_later()
+            self.replace(self.make())
 
     def _follow_name(self, name: HostName) -> None:
         """Switch an unconnected channel to the cached IP addresses in a DNS outage, and back to the name afterwards."""
