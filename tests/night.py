@@ -42,7 +42,7 @@ PARTS = {
     "gateways": Part("gateways bot_testing/embedded", WAITING),
     "platforms": Part("platforms", ALONE, tools="wine qemu"),
     "power": Part("integration/test_power_cuts.py", ALONE, tools="guest"),
-    "deployment": Part("integration export", WAITING, tools="go java nginx kubernetes"),
+    "deployment": Part("integration export", COMPUTING, tools="go java nginx kubernetes"),
     "chaos": Part("tools/chaos", ALONE, tools="go java", targets="chaos"),
     "network": Part("network", ALONE, tools="go dnsmasq"),
     "package": Part("docs house", COMPUTING, tools="go java prometheus pythons valgrind", targets="lowest"),
