@@ -108,14 +108,19 @@ def not_linearizable(report) -> bool:
     return report["linearizability"]["verdict"] == "no"
 
 
+def has_stale_read(report) -> bool:
+    """A node that is behind misses orders, and also the revocation of a grant."""
+    return not_linearizable(report) or "a read was answered although account" in "".join(report["problems"])
+
+
 def contradicts_the_book(report) -> bool:
     """A run ends at the first check that fails, and answers and feeds are both compared with the reference book."""
     return not_linearizable(report) or "feeds of " in "".join(report["problems"])
 
 
 BUGS = {
-    "reads without a read index": lambda report, _: not_linearizable(report),
-    "a stream of reads is confirmed once": lambda report, _: not_linearizable(report),
+    "reads without a read index": lambda report, _: has_stale_read(report),
+    "a stream of reads is confirmed once": lambda report, _: has_stale_read(report),
     "retries are executed again": lambda report, _: contradicts_the_book(report) or report["balance"]["doubled"] > 0,
     "reports come again after a resume": lambda report, _: " the reports of " in "".join(report["problems"]),
     # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
