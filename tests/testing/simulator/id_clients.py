@@ -70,7 +70,11 @@ class IdClient(SimulatedClient):
         session._opening.has_succeeded = True  # the simulated client opens the session
         session.state = SessionState.OPEN
         session._nodes = client.nodes = SimpleNamespace(answered=nothing)
-        session._calls = SimpleNamespace(while_leading=lambda _leader, call: call, error_for=lambda error: error)
+        session._calls = SimpleNamespace(
+            while_leading=lambda _leader, call: call,
+            error_for=lambda error: error,
+            may_have_rolled_back=False,  # no run recovers its cluster
+        )
         session._new_stream = partial(SimulatedOrderStream, self) if self.product is ExchangeClient else _idle_stream
         session.session_over = partial(self._session_over, session.session_over)
         session.driver = calls.driver = SessionDriver(calls.driver.known_addresses, calls, session)

@@ -140,6 +140,12 @@ def test_every_rule_holds_when_a_late_repetition_needs_the_journals_files(monkey
     counts_of(Exchange(), 414040266, faults=FAULTS)
 
 
+@pytest.mark.ci
+def test_every_rule_holds_when_the_cluster_has_forgotten_a_session(monkeypatch):
+    with_habits(with_ids)(monkeypatch)
+    counts_of(Exchange(), 2360397337, faults=FAULTS)
+
+
 @pytest.mark.nightly
 @both
 def test_every_rule_holds_on_fresh_seeds(monkeypatch, search, workload):
