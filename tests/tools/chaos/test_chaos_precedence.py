@@ -30,7 +30,8 @@ def test_a_node_has_precedence_after_each_start(place):
         Place.start(place)
         assert os.getpriority(os.PRIO_PROCESS, place.process.pid) < os.getpriority(os.PRIO_PROCESS, 0)
         if has_session_shares:
-            assert session_nice(place.process.pid) < session_nice("self")
+            # A new session starts at 0.  The test's own process may have no such value, as under a bare init.
+            assert session_nice(place.process.pid) < 0
         place.process.kill()
 
 
