@@ -108,14 +108,14 @@ def not_linearizable(report) -> bool:
     return report["linearizability"]["verdict"] == "no"
 
 
-def has_stale_read(report) -> bool:
-    """A node that is behind misses orders, and also the revocation of a grant."""
-    return not_linearizable(report) or "a read was answered although account" in "".join(report["problems"])
-
-
 def contradicts_the_book(report) -> bool:
     """A run ends at the first check that fails, and answers and feeds are both compared with the reference book."""
     return not_linearizable(report) or "feeds of " in "".join(report["problems"])
+
+
+def has_stale_read(report) -> bool:
+    """A subscriber reads a node's position before it continues there, and ends the run if that position is behind."""
+    return contradicts_the_book(report) or "lacks events that this feed has delivered" in "".join(report["problems"])
 
 
 BUGS = {
