@@ -22,6 +22,8 @@ from matchengine.venue.exchange_machine import RecordedExchange
 TIMEOUT_S = 60
 #: Quick to elect, and patient enough for a machine that does other things as well.
 TIMING = Timing("test", 10, 50, 800, 800, 800, 10)
+#: For voters that must keep their leader, also if the machine stands still for a few seconds.
+STEADY = Timing("test", 10, 50, 4000, 4000, 4000, 10)
 #: The only voter cannot lose an election.
 ALONE = Timing("test", 10, 20, 100, 100, 100, 10)
 
@@ -71,6 +73,7 @@ class Nodes:
     def __init__(self, directory, engine="matchengine"):
         self.directory = directory
         self.engine = engine
+        self.timing = TIMING
         self.running: list[RaftNode] = []
 
     async def __aenter__(self):
@@ -80,7 +83,7 @@ class Nodes:
         await self.stop()
 
     def make(self, name="a", *, machine=None, services=core_services, address=None, **more):
-        settings = {"timing": TIMING, "engine": self.engine} | more
+        settings = {"timing": self.timing, "engine": self.engine} | more
         config = NodeConfig(name, address or free_addresses(1)[0], self.directory / name, **settings)
         return RaftNode(config, machine if machine is not None else Journal(), [services])
 
@@ -98,9 +101,9 @@ class Nodes:
             # A write that is pending during these ticks would look like a slow disk.
             core = replica.core
             await until(lambda: core.debt == NO_DEBT and not core.writes.number_of_vote(), pause_s=0.001)
-            for _ in range(2 * TIMING.heartbeat_timeout_ms // TIMING.tick_ms):
+            for _ in range(2 * self.timing.heartbeat_timeout_ms // self.timing.tick_ms):
                 if replica.status().role is Role.FOLLOWER:
-                    replica.tick()  # instead of a second of waiting
+                    replica.tick()  # instead of waiting for the timeout
         await leads(node)
         return node
 

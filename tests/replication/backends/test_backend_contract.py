@@ -7,7 +7,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-from backend_nodes import Journal, leads, reads, small
+from backend_nodes import STEADY, Journal, leads, reads, small
 from tests.integration.conftest import run_process
 from tests.replication.conftest import on_each_backend
 
@@ -31,6 +31,12 @@ from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Role, Suffrage
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = on_each_backend
+
+
+@pytest.fixture
+def steady(nodes):
+    """With a second voter, a pause of this process could cost the leader its lease."""
+    nodes.timing = STEADY
 
 
 async def test_commands_are_applied_in_order_and_answered(nodes, engine):
@@ -80,7 +86,7 @@ async def test_thousands_may_wait_and_ask_at_once(nodes, engine):
 
 
 @pytest.mark.ci
-async def test_a_follower_refuses_commands_names_the_leader_and_reads_linearizably(nodes, engine):
+async def test_a_follower_refuses_commands_names_the_leader_and_reads_linearizably(nodes, engine, steady):
     leader = await nodes.led("a")
     follower = await nodes.join(leader, "b")
     await until(lambda: follower.leader_id == "a")
@@ -184,7 +190,7 @@ async def test_an_exception_of_the_state_machine_stops_the_node(nodes, engine):
         await node.propose(b"y")
 
 
-async def test_members_come_are_promoted_demoted_and_go(nodes, engine):
+async def test_members_come_are_promoted_demoted_and_go(nodes, engine, steady):
     leader = await nodes.led("a")
     other = await nodes.join(leader, "b", ChangeKind.ADD_NONVOTER)
     suffrage = (await leader.status()).configuration.get("b").suffrage
@@ -208,7 +214,7 @@ async def test_members_come_are_promoted_demoted_and_go(nodes, engine):
 
 
 @pytest.mark.ci
-async def test_leadership_is_handed_over(nodes, engine):
+async def test_leadership_is_handed_over(nodes, engine, steady):
     first = await nodes.led("a")
     second = await nodes.join(first, "b")
     told = []
@@ -225,7 +231,7 @@ async def test_leadership_is_handed_over(nodes, engine):
 
 
 @pytest.mark.ci
-async def test_a_leader_that_stops_hands_over_first(nodes, engine):
+async def test_a_leader_that_stops_hands_over_first(nodes, engine, steady):
     first = await nodes.led("a")
     second = await nodes.join(first, "b")
     third = await nodes.join(first, "c")
@@ -235,7 +241,7 @@ async def test_a_leader_that_stops_hands_over_first(nodes, engine):
     assert (await leader.propose(b"y")).result == b"2"
 
 
-async def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(nodes, engine):
+async def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(nodes, engine, steady):
     leader = await nodes.led("a")
     other = await nodes.join(leader, "b")
     await other.stop()
@@ -260,7 +266,7 @@ async def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(node
 
 
 @pytest.mark.ci
-async def test_a_leader_without_voters_neither_reads_nor_answers(nodes, engine):
+async def test_a_leader_without_voters_neither_reads_nor_answers(nodes, engine, steady):
     leader = await nodes.led("a")
     voter = await nodes.join(leader, "b")
     witness = await nodes.join(leader, "c", ChangeKind.ADD_NONVOTER)
