@@ -5,8 +5,6 @@ Without names of parts, the group "main" is measured and written.  Named parts a
 each of which is named alone.  Example: python -m benchmarks batches fix
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import platform

@@ -1,7 +1,5 @@
 """What each wake of a bot costs in ``matchengine backtest``, by how often the bot wakes, and what the start costs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,7 +1,5 @@
 """The throughput of three nodes for orders in batches."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Bots on the REST routes of one web gateway.  Each has an account, a connection, and one request in flight."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

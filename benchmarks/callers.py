@@ -1,7 +1,5 @@
 """Writes and linearizable reads of callers that share one client of a user's machine."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The processor's instructions for batches in a node's state machine and journal, as callgrind counts them."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from pathlib import Path

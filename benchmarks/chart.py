@@ -1,7 +1,5 @@
 """The chart of latency against offered load."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from pathlib import Path
 from statistics import median

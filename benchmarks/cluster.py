@@ -1,7 +1,5 @@
 """What all parts share: the sizes of a run, a temporary cluster, and the processes beside it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

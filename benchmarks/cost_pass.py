@@ -4,8 +4,6 @@ The file has two pickled lists of recordings: those that warm Python up, and tho
 between two calls of getppid, at which callgrind writes its counts.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle

@@ -3,8 +3,6 @@
 A scenario gives the account its orders, and then yields its steps.  Each step finds what the earlier ones have left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, count
 from typing import NamedTuple

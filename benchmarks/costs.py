@@ -1,7 +1,5 @@
 """The processor's instructions for each kind of command, for an account with 1,000 and with 10,000 orders."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import shutil

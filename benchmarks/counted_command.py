@@ -7,8 +7,6 @@ Rules of this file.  From STOP to RELEASE, the event loop runs only between RUN 
 moves only with STEP.  So no count depends on how long anything takes.  While the loop runs, all threads are counted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The instructions for each order in the gateways and the nodes.  Unlike times, they show a loss of a few percent."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections import Counter, defaultdict

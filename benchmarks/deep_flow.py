@@ -1,7 +1,5 @@
 """The flow of a venue with deep books, which stay as deep however often the flow repeats."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import cache

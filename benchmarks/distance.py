@@ -1,7 +1,5 @@
 """The latency of writes and orders in round trips, when the client is beside the leader and both followers are far."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace

@@ -4,8 +4,6 @@ Standard input has batches, each after its size as a u32.  The first SETTINGS of
 the others have cost, as JSON.  Earlier releases run this file too, so it uses only names that they have.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

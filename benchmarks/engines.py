@@ -1,7 +1,5 @@
 """The matching engine alone, each time in a new process, also beside exchange-core."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

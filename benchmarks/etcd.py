@@ -1,7 +1,5 @@
 """Single durable writes: puts to three nodes of etcd, and orders to three of ours, from the same Go client."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

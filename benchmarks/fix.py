@@ -3,8 +3,6 @@
 The clients do little more than write and count, because they share the cores with what they measure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

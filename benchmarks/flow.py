@@ -1,7 +1,5 @@
 """The packed commands that the benchmarks send: a flow of orders, a venue's settings, and a large book."""
 
-from __future__ import annotations
-
 import hashlib
 import pickle
 import random

@@ -1,7 +1,5 @@
 """Futures beside spot, and the work that many positions cause at once."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from benchmarks import bots

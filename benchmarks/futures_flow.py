@@ -1,7 +1,5 @@
 """The packed commands that prepare the benchmarks of futures: contracts, wallets and many positions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from benchmarks.flow import (

@@ -1,7 +1,5 @@
 """A gateway in front of a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """How fast a test venue passes through a history of candles and answers a bot, each time in a new process."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -5,8 +5,6 @@ Prints this process's CPU time for one candle or one request, in ms by row, as J
 Earlier releases run this file too, so it uses only names that they have.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import math

@@ -1,7 +1,5 @@
 """How fast a journal grows, and a node with a large one: its start, its memory, and the time of queries."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import random

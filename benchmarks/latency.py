@@ -1,7 +1,5 @@
 """Latency against offered load, for each way of sending single orders."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ Rules of this file.  Only one event loop runs at a time, until all threads of it
 arrived whole before the first turn, which decides the size of each batch.  The clocks move after each wave.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """Two ways to put load on a server: a closed loop, which waits for responses, and an open loop, which does not."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

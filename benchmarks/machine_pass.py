@@ -5,8 +5,6 @@ calls of getppid, at which callgrind can write its counts.  Earlier releases run
 that they have.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

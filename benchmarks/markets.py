@@ -1,7 +1,5 @@
 """What a venue's delisted markets cost its requests, and what many markets cost a node."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator

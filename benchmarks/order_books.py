@@ -1,7 +1,5 @@
 """The order book in a caller's process, beside two other Python packages."""
 
-from __future__ import annotations
-
 import sys
 from importlib.util import find_spec
 

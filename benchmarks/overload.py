@@ -1,7 +1,5 @@
 """What one shared client still achieves when its callers offer more than three nodes can execute."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

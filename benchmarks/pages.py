@@ -1,7 +1,5 @@
 """Samples as Markdown tables, and their places in the documents."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

@@ -1,7 +1,5 @@
 """Which figures the README compares with those of other programs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 #: The column of the part "order_book" with our time divided by the peer's time in the same round.

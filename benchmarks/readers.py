@@ -1,7 +1,5 @@
 """What subscribers cost the leader, with and without non-voters."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """How soon a cluster works again: after the kill of its leader, and after a restart with a large book."""
 
-from __future__ import annotations
-
 import time
 
 from benchmarks import flow

@@ -1,7 +1,5 @@
 """The versions of the program that a run measures: this one, and an earlier one beside it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The rounds of a run, the file that keeps their samples, and the check that the machine is idle."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Callers that each wait for the answer to one order before they send the next."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial

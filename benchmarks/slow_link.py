@@ -3,8 +3,6 @@
 It is a TCP proxy, so it needs no root, and loses nothing.  For lost packets, use the network of the chaos tool.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -3,8 +3,6 @@
 python benchmarks/snapshot_pass.py STATE SIZE
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """The longest write and the longest read while three nodes with the default settings take long snapshots."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

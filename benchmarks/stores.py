@@ -1,7 +1,5 @@
 """Writes and linearizable reads of Python callers at our store, etcd and PySyncObj, and our store with many keys."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -4,8 +4,6 @@ This many readers follow a book and its trades at the nodes of their choice, and
 copy.  The process prints a line once all streams have begun, and runs until its standard input ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator

@@ -3,8 +3,6 @@
 They do little more than write and count, because they share the cores with what they measure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import json

@@ -1,7 +1,5 @@
 """The benchmark of raft-grpc-example: Go's hammer at three nodes of the word tracker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -4,8 +4,6 @@ Rules of this file.  Signatures are read from the source, because each version o
 way, and the pages must be the same on all of them.  Links start at the root of the repository.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -6,8 +6,6 @@ Rules of this file.  The pages are committed, so they must not depend on the com
 Their links start at the root of the repository, until a page is written.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import posixpath

@@ -5,8 +5,6 @@ python -m docs.site_pages DIRECTORY
 The README is the first page. Each section of docs/README.md is a part of the site's table of contents.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shutil

@@ -4,8 +4,6 @@ Rules of this file.  pytest loads it in every project of the environment.  So it
 nothing of the package until a test asks for a venue.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Generator, Iterator

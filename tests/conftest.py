@@ -1,7 +1,5 @@
 """What all tests share: where the test data are, the Go programs, and repeatable examples."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import operator

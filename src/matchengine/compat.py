@@ -5,8 +5,6 @@ of one line at most.  Its use gives a DeprecationWarning at the line of the user
 module, so it reaches the others by name only, and not before an old spelling is used.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import sys

@@ -4,8 +4,6 @@ Malformed arguments raise TypeError or ValueError instead, before anything is se
 beside the code that raises them.  ``matchengine`` exports both kinds, and docs/reference/errors.md lists them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 from typing import Any

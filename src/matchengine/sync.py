@@ -8,8 +8,6 @@ client from the thread that runs the node's event loop, because the node could n
 
 # ruff: noqa: SLF001 - the classes of this file share the thread of a client
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import CancelledError, Future

@@ -1,7 +1,5 @@
 """``matchengine fix``: mistakes in its options are named before it serves anyone."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.cli.fix import fix

@@ -1,7 +1,5 @@
 """What the command line says of the kernel's build, and that an older one than its source is refused."""
 
-from __future__ import annotations
-
 import os
 from importlib.machinery import EXTENSION_SUFFIXES
 

@@ -1,7 +1,5 @@
 """``matchengine log show``: every kind of entry in words, logs of any state, and no secret."""
 
-from __future__ import annotations
-
 import json
 from random import Random
 

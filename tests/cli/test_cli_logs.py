@@ -1,7 +1,5 @@
 """The lines that a node's operator reads, which nothing from outside can forge."""
 
-from __future__ import annotations
-
 import ast
 import json
 import logging

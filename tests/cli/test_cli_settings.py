@@ -1,7 +1,5 @@
 """Settings of a node from a file, the environment and the command line: which one counts, and what is refused."""
 
-from __future__ import annotations
-
 import logging
 import tomllib
 from pathlib import Path

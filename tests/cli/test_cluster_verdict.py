@@ -1,7 +1,5 @@
 """The verdict of ``cluster status`` on a table of states, and the probe that lets passing states pass."""
 
-from __future__ import annotations
-
 import itertools
 
 import grpc

@@ -1,7 +1,5 @@
 """``matchengine completion``: the script, in a shell."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Files with limits of accounts, as people save them."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.cli.limits_file import check_limits, read_limits

@@ -1,7 +1,5 @@
 """Every command that asks a node can show a certificate."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import pkgutil

@@ -1,7 +1,5 @@
 """Nodes and gateways of any version, with the roles and settings of the guides to deployment and security."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """A node of the program that Python imports, which may be a release, with its commands and its web gateway."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

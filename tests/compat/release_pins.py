@@ -4,8 +4,6 @@ A file of pins has a line for each thing: its section, its name, and facts about
 program keeps every fact.  Only those that begin with ``!`` are demands on the user, and it may have no new ones.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from collections import defaultdict

@@ -4,8 +4,6 @@ Each digest in released_logs.txt is that of the last program with that feature l
 of the installed version; if the logs change, let a release compute them: released_logs.py > released_logs.txt
 """
 
-from __future__ import annotations
-
 import random
 from hashlib import sha256
 

@@ -3,8 +3,6 @@
 The venue stops inside a candle.  The path there is random, so the questions are about whole candles.
 """
 
-from __future__ import annotations
-
 import stored_venue
 from exchange_under_test import Exchange, must
 from surface_of_backtests import FIRST_CANDLE_S, write_candles

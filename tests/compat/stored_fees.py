@@ -1,7 +1,5 @@
 """What a release stores of accounts' own fee rates: a venue file, a directory of ``up``, and a backup."""
 
-from __future__ import annotations
-
 import csv
 
 import stored_venue

@@ -6,8 +6,6 @@ The answers must be the same on any day.  So what ends by the clock belongs to a
 and no question is about its orders.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

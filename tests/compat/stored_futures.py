@@ -4,8 +4,6 @@ The files are in a directory of their own, with the names that ``stored_venue.py
 still, so no funding depends on the day.
 """
 
-from __future__ import annotations
-
 import csv
 
 import stored_venue

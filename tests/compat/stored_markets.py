@@ -1,7 +1,5 @@
 """What a release stores of markets that a program opens: listings with assets, groups of fundings, median prices."""
 
-from __future__ import annotations
-
 from exchange_under_test import TIMEOUT_S, Exchange, lines_of, must
 from stored_venue import stop_and_audit
 

@@ -1,7 +1,5 @@
 """What a release stores of a cluster that was recovered from a lost majority: its new identity, and the former one."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -4,8 +4,6 @@ The archive and the exports end in the middle of the journal.  So a later progra
 is the same on any day.  The phase of STOCK depends on the day, so no question is about it.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import re

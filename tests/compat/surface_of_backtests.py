@@ -1,7 +1,5 @@
 """What ``matchengine backtest`` prints and writes, as things and their facts."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

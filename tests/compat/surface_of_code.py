@@ -1,7 +1,5 @@
 """What the code offers: Python names, commands, gRPC and routes, as things and their facts."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import enum
@@ -51,7 +49,7 @@ def find(place):
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         try:
             return getattr(__import__(module, fromlist=[name]), name) if name else import_module(module)
-        except (ImportError, AttributeError):
+        except ImportError, AttributeError:
             return None
 
 

@@ -1,7 +1,5 @@
 """What the commands and the routes of futures print, as things and their facts."""
 
-from __future__ import annotations
-
 import json
 
 from surface_of_output import printed, requested

@@ -3,8 +3,6 @@
 A release is not asked what it has no command for.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -4,8 +4,6 @@ Protobuf drops unknown fields in silence, but a node rejects an unknown kind of 
 field inside a wrapper that is just as new.  The pins say which fields each release knows.
 """
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

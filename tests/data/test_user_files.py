@@ -1,7 +1,5 @@
 """Files in the encodings and compressions in which people save them."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """The code blocks of README and docs, and whether they are run."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from pathlib import Path

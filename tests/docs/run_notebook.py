@@ -1,7 +1,5 @@
 """Run docs/guides/notebook.ipynb, and keep what its cells show: ``make notebook``."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The README's programs run here too.  ``make wheel`` runs this for an installed package as well.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

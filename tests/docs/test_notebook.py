@@ -1,7 +1,5 @@
 """The notebook in docs/ runs from the beginning to the end, and shows what it has made."""
 
-from __future__ import annotations
-
 import json
 import os
 import runpy

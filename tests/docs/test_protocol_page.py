@@ -1,7 +1,5 @@
 """docs/specifications/protocol.md against the program: the worked example, and the types, codes and limits."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

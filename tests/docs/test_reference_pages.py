@@ -1,7 +1,5 @@
 """The generated pages say what the program does."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from importlib import import_module

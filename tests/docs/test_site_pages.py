@@ -1,7 +1,5 @@
 """The documentation site has every page in its table of contents, and its links lead to pages."""
 
-from __future__ import annotations
-
 import pytest
 from tests.docs.page_blocks import ROOT
 

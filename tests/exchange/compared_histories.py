@@ -3,8 +3,6 @@
 As a program, it does so for so many seeds: compared_histories.py SEEDS
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Snapshots of random histories in which a number is changed, and what an engine makes of them."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

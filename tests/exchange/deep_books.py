@@ -1,7 +1,5 @@
 """Books for which the kernel prefetches all that it can, and commands that it must not trust while it does so."""
 
-from __future__ import annotations
-
 import re
 from itertools import count, product
 from pathlib import Path

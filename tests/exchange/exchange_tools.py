@@ -1,7 +1,5 @@
 """Commands, batches and reports in a form that is short to write and to read in tests."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from matchengine.exchange.client_ids import pack_text

@@ -5,8 +5,6 @@ the distance between the allocations that fail.  A failure has to leave an engin
 After a batch, it may also refuse every use.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

@@ -1,7 +1,5 @@
 """The engine over each implementation of its books: the kernel, where it is compiled, and the reference book."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

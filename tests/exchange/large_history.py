@@ -1,7 +1,5 @@
 """A history in which every list of a snapshot has several blocks, and every kind of record fills several chunks."""
 
-from __future__ import annotations
-
 from exchange_tools import BUY, SELL, batch, instrument_batch, market, new, rules_batch, terms, text_batch
 from random_histories import Batch, Look, Restore
 

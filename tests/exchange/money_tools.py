@@ -1,7 +1,5 @@
 """An engine with assets, which proves after every batch that its reports and its balances add up."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from exchange_tools import batch, instrument_batch, rules_batch

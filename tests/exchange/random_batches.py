@@ -6,8 +6,6 @@ surplus on both sides of an auction, would hardly ever occur.  After a change he
 ``test_released_histories.py`` have to be computed again.
 """
 
-from __future__ import annotations
-
 from exchange_tools import batch, instrument_batch, limits_batch, rules_batch, terms, text_batch
 
 from matchengine.exchange.client_ids import number_of

@@ -4,8 +4,6 @@ A history is a list of events.  It is made while an engine executes it, so that 
 then be played to any other engine.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import NamedTuple
 

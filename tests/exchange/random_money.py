@@ -1,7 +1,5 @@
 """Random batches with what the newest level adds: balances, the trading day, and more kinds of orders."""
 
-from __future__ import annotations
-
 from exchange_tools import batch, limits_batch, rules_batch, terms
 from random_batches import BANDS, DAY, EDGES, FEES, FOK, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
 

@@ -4,8 +4,6 @@ As a program, it prints those of the installed version.  Let the last release co
 released_histories.py > released_histories.txt
 """
 
-from __future__ import annotations
-
 from functools import partial
 from hashlib import sha256
 

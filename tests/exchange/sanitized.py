@@ -1,7 +1,5 @@
 """What runs under the sanitizers.  As a program, it prints the fixed digest, and one for each seed on its input."""
 
-from __future__ import annotations
-
 import sys
 from hashlib import sha256
 from random import Random

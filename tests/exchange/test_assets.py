@@ -1,7 +1,5 @@
 """Assets, and the assets of instruments."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, cancel, instrument_answer, instrument_batch, new, reports
 from money_tools import ACME, BUYER, FEES, USD, deposit

@@ -4,8 +4,6 @@ The tests make a spare bit valid.  That is impossible in the compiled kernel, wh
 ``tests/lint/test_attribute_masks.py`` scans instead.
 """
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

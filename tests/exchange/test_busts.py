@@ -1,7 +1,5 @@
 """A bust gives everything back, or changes nothing."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, cancel, instrument_batch, market, new, terms
 from implementations import every_build

@@ -1,7 +1,5 @@
 """Client order ids as texts: their numbers, what is remembered, and what a snapshot brings back."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 

@@ -1,7 +1,5 @@
 """Commands with conditions, on the kernel and on the reference book."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

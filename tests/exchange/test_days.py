@@ -1,7 +1,5 @@
 """How long the statistics of a trading day last, and what a day order tells of its end."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import instrument_batch
 from implementations import BUILDS, every_build, restored

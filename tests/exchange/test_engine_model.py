@@ -1,7 +1,5 @@
 """What holds for any commands, on the kernel and on the reference book."""
 
-from __future__ import annotations
-
 import random
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """The kernel and the reference book tell the same, byte for byte."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

@@ -1,7 +1,5 @@
 """Memory that runs out changes nothing or ends the use of the engine, and never leads to a wrong answer."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Generated orders on both books: fees do not depend on splits, and an order without money has no effect on others."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from fractions import Fraction
 from random import Random

@@ -1,7 +1,5 @@
 """Fill or kill orders and minimum quantities: all or nothing, and no more work than necessary."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -4,8 +4,6 @@ The exchange executes one command after another, so nothing is ever pending: whe
 PENDING state, the order of the commands decides.
 """
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, batch, cancel, lines, listed, new, replace, reports
 from implementations import BUILDS

@@ -1,7 +1,5 @@
 """The public oracle: report streams of another author's generator, byte for byte, through the engine."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

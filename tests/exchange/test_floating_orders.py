@@ -1,7 +1,5 @@
 """Orders whose prices follow the book: what they cost, what is told of them, and how they are kept."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, IOC, SELL, batch, cancel, limits_batch, lines, listed, new, reports, run, terms
 from implementations import every_build, in_steps, needs_kernel

@@ -1,7 +1,5 @@
 """No withdrawal or transfer takes money from a frozen account."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, new, reports
 from money_tools import BUYER, OTHER, USD, deposit, post, reserve, transfer, void

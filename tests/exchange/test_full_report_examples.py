@@ -1,7 +1,5 @@
 """Full reports by example, at the bounds of their numbers, and through snapshots."""
 
-from __future__ import annotations
-
 import random
 import struct
 

@@ -1,7 +1,5 @@
 """Full reports of generated commands: true by the books of an engine that records nothing."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 
 import msgspec

@@ -1,7 +1,5 @@
 """Deposits, transfers and withdrawals happen exactly once."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A group of fundings is executed completely or not at all, and only once."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

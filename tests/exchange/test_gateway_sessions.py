@@ -1,7 +1,5 @@
 """The sessions of gateways: only the gateway that has claimed one last acts in it, and numbers go with their orders."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, reports, terms
 from hypothesis import given

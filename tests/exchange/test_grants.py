@@ -1,7 +1,5 @@
 """Which accounts traders may act for: grants, revocations, and what becomes of commands for other accounts."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -3,8 +3,6 @@
 Amounts of USD are in cents, so ``10_01`` is 10.01.
 """
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, IOC, SELL, cancel, instrument_batch, market, new, reduce, replace, terms
 from implementations import every_build

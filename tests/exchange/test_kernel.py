@@ -1,7 +1,5 @@
 """The kernel's contract: places in a queue, memory in proportion to open orders, steps, and consistency."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 

@@ -1,7 +1,5 @@
 """The numbers in the kernel's ``codes.pxd`` are those of the Python modules."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Instruments that are changed and delisted: what they take along, and what they refuse."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import (
     BUY,

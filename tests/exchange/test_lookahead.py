@@ -1,7 +1,5 @@
 """Prefetching reads commands before they are checked, and changes no result."""
 
-from __future__ import annotations
-
 from deep_books import MIN_ORDERS, deep_engine, good_and_bad_commands
 from exchange_tools import batch, reports, run
 from implementations import needs_kernel

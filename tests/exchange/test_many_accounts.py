@@ -1,7 +1,5 @@
 """The number of accounts is bounded."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """An exchange with many instruments and assets, most of which belong to its past."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import (
     BUY,

@@ -1,7 +1,5 @@
 """Matching, by example: each test is a short story of one book."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import (
     BUY,

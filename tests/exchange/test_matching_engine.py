@@ -1,7 +1,5 @@
 """What is not about orders: headers, bounds, time, instruments, newer layouts."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import (
     ANSWER_HEADER,

@@ -1,7 +1,5 @@
 """What is in the books when a new level comes goes on as its owners expect."""
 
-from __future__ import annotations
-
 import pytest
 from implementations import every_build, restored
 from worked_examples import Market

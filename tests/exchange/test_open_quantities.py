@@ -1,7 +1,5 @@
 """What an account has open counts in the limit of its position, whatever happens to its orders."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, IOC, SELL, batch, cancel, limits_batch, listed, new, reduce, replace, run, terms
 from implementations import every_build, restored

@@ -1,7 +1,5 @@
 """An account's own fee rates.  The instrument has a maker rate of 0.02 %, and a taker and maximum rate of 0.05 %."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, batch, instrument_batch, limits_batch, listed, market, new, rules_batch, terms
 from implementations import every_build

@@ -1,7 +1,5 @@
 """The table of phases in docs/reference/auctions.md is that of the code."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from matchengine.exchange.phases import PHASES

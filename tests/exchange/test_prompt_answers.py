@@ -1,7 +1,5 @@
 """Few orders are answered without steps, and nothing else differs from an execution in steps."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Depth, orders and the price of a quantity."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, replace, run
 from implementations import BUILDS, every_build, needs_kernel

@@ -1,7 +1,5 @@
 """The sorted queues of the reference book, against a list that is sorted for every question."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """At released levels, both implementations tell what the releases have told, byte for byte."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

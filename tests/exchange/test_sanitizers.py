@@ -1,7 +1,5 @@
 """The compiled kernel and order book under the sanitizers for addresses and undefined behaviour."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

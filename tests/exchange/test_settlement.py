@@ -1,7 +1,5 @@
 """Fees, and funds where they meet the other rules: auctions, pro rata, fill or kill, OCO legs.  USD is in cents."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, instrument_batch, market, new, replace, reports, rules_batch, terms
 from implementations import every_build

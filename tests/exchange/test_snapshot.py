@@ -1,7 +1,5 @@
 """Snapshots: everything that decides the next fill is in them, and rubbish is refused."""
 
-from __future__ import annotations
-
 import os
 import struct
 import subprocess

@@ -1,7 +1,5 @@
 """An instrument is listed with its assets, or not at all."""
 
-from __future__ import annotations
-
 import pytest
 from money_tools import ACME, FEES, USD, Venue
 

@@ -1,7 +1,5 @@
 """What the query of an open order tells of its terms."""
 
-from __future__ import annotations
-
 import pytest
 from exchange_tools import BUY, SELL, batch, listed, new, rules_batch, run, terms
 from implementations import every_build, restored

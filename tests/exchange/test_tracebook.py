@@ -1,7 +1,5 @@
 """The public suite ``tracebook-conformance``: another author's traces and reference engine, event by event."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """No trade is beyond a limit, passes over an order that comes first, or is one that its owner prevents."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -3,8 +3,6 @@
 The manual has up to three examples of a rule.  Further cases belong in ``examples/``, under the same heading.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """All that an engine tells at an event of a history, and where two engines differ."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from itertools import zip_longest

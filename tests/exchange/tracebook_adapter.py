@@ -8,8 +8,6 @@ here.  An id there is unique in its book, and here in its account, so a client o
 A replaced order there is a new one under its old id, so here it gives up its place.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

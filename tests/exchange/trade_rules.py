@@ -1,7 +1,5 @@
 """What every trader relies on, checked for each trade by what the exchange tells of it."""
 
-from __future__ import annotations
-
 from itertools import chain
 
 from exchange_tools import Report

@@ -3,8 +3,6 @@
 Each order has the letter of its account, and a number if it is not the account's first.  Acceptances are not shown.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import groupby

@@ -1,7 +1,5 @@
 """A message of a command stream, as a node takes the requests out of its bundle."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

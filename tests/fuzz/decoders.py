@@ -4,8 +4,6 @@
 ``allowed`` is a defect.
 """
 
-from __future__ import annotations
-
 import lzma
 import struct
 import tempfile

@@ -4,8 +4,6 @@ Each decoder has a process of its own.  Needs atheris; ``make fuzz`` installs it
 printed as hex: put it into ``found.py``.
 """
 
-from __future__ import annotations
-
 import logging
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """What a FIX client may send after its Logon: any bytes, in two parts."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 

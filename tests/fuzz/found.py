@@ -1,7 +1,5 @@
 """What fuzzing has found: bytes that a decoder once stumbled over, and must refuse ever since."""
 
-from __future__ import annotations
-
 import struct
 import sys
 import zlib

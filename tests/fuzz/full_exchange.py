@@ -1,7 +1,5 @@
 """Batches of every kind and snapshots with every part, at an exchange with rules, limits and all types of orders."""
 
-from __future__ import annotations
-
 from random import Random
 
 from damaged_snapshots import outcome

@@ -1,7 +1,5 @@
 """The files of the journal as the fuzzer sees them: their bytes, and their blocks behind right checksums."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from matchengine.exchange.codec import CommandRecord, CommandType, Definition, pack_batch, pack_definition

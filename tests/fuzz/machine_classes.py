@@ -1,7 +1,5 @@
 """Descriptions of a machine's classes, from the disk and from another node, up to their comparison."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """Changes to well-formed bytes that decoders tend to stumble over."""
 
-from __future__ import annotations
-
 from random import Random
 
 from decoders import Decoder

@@ -1,7 +1,5 @@
 """What a client reads of the feeds of trades and reports."""
 
-from __future__ import annotations
-
 import msgspec
 from google.protobuf.message import DecodeError
 

@@ -1,7 +1,5 @@
 """Messages of Reads.Stream, with a read of every method that it carries."""
 
-from __future__ import annotations
-
 from google.protobuf import descriptor_pool, message_factory
 
 from matchengine.replication.auth.method_roles import READS

@@ -1,7 +1,5 @@
 """What clients of the web gateway send: forms, requests as JSON, and names of streams."""
 
-from __future__ import annotations
-
 from matchengine.gateways.web.market.stream_names import parse_stream
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.connection import parse_request

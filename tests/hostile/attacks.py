@@ -4,8 +4,6 @@
 the same time, and prints how often each was tried.  ``TARGET`` is a :class:`Target` in JSON.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

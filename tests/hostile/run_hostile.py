@@ -9,8 +9,6 @@ The node holds if a client that trades beside the attack gets all its answers, i
 trades afterwards, and it stops in order.  Latencies are shown, and have no target.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import subprocess

@@ -1,7 +1,5 @@
 """``matchengine`` with a clock that jumps at each SIGURG: to a day ahead, to a day behind, and so on."""
 
-from __future__ import annotations
-
 import itertools
 import runpy
 import signal

@@ -1,7 +1,5 @@
 """An innocent client that trades on a node while others attack it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import re

@@ -1,7 +1,5 @@
 """What others get: a source distribution from which everything can be built and tested, and all commands installed."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ Before that, run the demonstration with only protobuf, and then only grpcio, at 
 other versions, as it does for a user who has pinned that one package.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

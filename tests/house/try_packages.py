@@ -8,8 +8,6 @@ files of the package that are not Python.
 python tests/house/try_packages.py PACKAGE...
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ A request is a list of words with a NUL behind each: their number, the files for
 ``--`` and the command.  The answer is the exit code in a line.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

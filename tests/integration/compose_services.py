@@ -1,7 +1,5 @@
 """The services of a Compose file as processes of this machine, with directories for their volumes."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Nodes in processes of their own, and the command line."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from functools import cache

@@ -1,7 +1,5 @@
 """``matchengine fix`` and its cluster, as processes for tests."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager, contextmanager
 

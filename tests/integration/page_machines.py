@@ -4,8 +4,6 @@ Each has namespaces of its own for network, mounts and processes, and its own /e
 machine, where nothing of it stays.  All share one /opt, so that a version is built once.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import shutil

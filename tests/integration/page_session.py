@@ -1,7 +1,5 @@
 """Blocks of a page, run in one shell as if a reader typed them."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

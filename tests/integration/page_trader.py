@@ -1,7 +1,5 @@
 """A client of the web gateway that sends orders, and remembers what it was told."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 import time

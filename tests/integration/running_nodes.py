@@ -1,7 +1,5 @@
 """Node processes with any options, of this version or of a release, and clusters of them."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The nightly backup and the restore drill as in ``docs/guides/backups.md``, and what a backup brings back."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The commands of ``ops/compose.yaml``, run as processes of this machine, and on request in their containers."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """FIX clients trade through ``matchengine fix``; test_killed_leader.py kills the gateway and the leader."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

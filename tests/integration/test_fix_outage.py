@@ -1,7 +1,5 @@
 """A FIX client that keeps quoting at half of its gateway's capacity trades again after an outage."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import closing, suppress

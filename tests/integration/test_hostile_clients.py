@@ -3,8 +3,6 @@
 ``make hostile`` has each attack for longer, and alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import resource

@@ -1,7 +1,5 @@
 """``matchengine node --join``, ``cluster init``, and what nodes and gateways answer to probes meanwhile."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A node under a service manager: it says when it is ready and when it stops, and reads its settings again."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -3,8 +3,6 @@
 With ``-s``, each step prints how long its slowest order has waited.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

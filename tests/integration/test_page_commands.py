@@ -1,7 +1,5 @@
 """Blocks of pages that need more than the tutorial's cluster: a program, a session, or less time."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

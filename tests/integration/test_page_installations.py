@@ -1,7 +1,5 @@
 """Blocks of pages that install the program, each in a fresh copy of this checkout and without compiling the kernel."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

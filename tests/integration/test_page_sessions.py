@@ -3,8 +3,6 @@
 A page that starts nodes has a cluster of its own.  All others use the tutorial's cluster.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Prometheus itself, with the alerts of ``ops/``, beside a cluster whose leader is killed."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

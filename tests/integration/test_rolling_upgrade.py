@@ -4,8 +4,6 @@ What a later change puts behind a level gets an entry in FEATURES: it must be aw
 afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -1,7 +1,5 @@
 """A node of ours in this process, on a loopback port of its own, and peers around it that say what they like."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from pathlib import Path

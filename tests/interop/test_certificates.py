@@ -1,7 +1,5 @@
 """Nodes on HashiCorp Raft with certificates, in one cluster with ours."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

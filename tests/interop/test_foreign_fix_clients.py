@@ -1,7 +1,5 @@
 """Other FIX libraries accept all answers, and trade through two gateways while the leader and one are killed."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

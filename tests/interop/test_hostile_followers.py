@@ -1,7 +1,5 @@
 """A leader and a candidate of ours among followers that are silent, confused or lying: the others are served."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 

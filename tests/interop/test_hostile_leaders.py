@@ -1,7 +1,5 @@
 """A follower of ours under leaders that are stale, broken or malicious: what was promised holds."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """What a hostile peer may send to a follower of ours: each gets a clear error, and nothing is harmed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 

@@ -1,7 +1,5 @@
 """QuickFIX/J with a daily schedule trades across its reset, a killed leader and a killed gateway."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.subprocess import PIPE
 from collections import Counter

@@ -4,8 +4,6 @@ The simulated cluster runs random schedules; each request and response that a co
 encodes it, and judged by rules written down here once more.  Each rule is broken on purpose, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

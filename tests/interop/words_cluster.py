@@ -1,7 +1,5 @@
 """Clusters of the word tracker whose nodes are Go programs ("go", "go-1.5.0") or ours (see ``OURS``)."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

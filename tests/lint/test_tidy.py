@@ -1,7 +1,5 @@
 """The house is in order: sizes, documentation, versions, and nothing of one machine in any file."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A node of an exchange with a metrics port, in this process."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Where the programs of Prometheus are."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

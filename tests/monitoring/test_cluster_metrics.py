@@ -1,7 +1,5 @@
 """The metrics that need a second node, or a log that has been cut."""
 
-from __future__ import annotations
-
 from functools import partial
 from unittest.mock import Mock
 

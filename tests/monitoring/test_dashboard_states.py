@@ -1,7 +1,5 @@
 """The first row of the dashboard: Prometheus evaluates its queries, and each state has the right word."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from string import Template

@@ -1,7 +1,5 @@
 """What a node measures, and the checksum by which replicas that went apart are found."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The metrics of a running node, as Prometheus reads them."""
 
-from __future__ import annotations
-
 import asyncio
 import tracemalloc
 

@@ -1,7 +1,5 @@
 """The alerts and the dashboard: they use what a node serves, all of it, and every alert fires when it should."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

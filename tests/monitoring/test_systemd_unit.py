@@ -1,7 +1,5 @@
 """The units in ``ops`` as systemd's own tools judge them."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Commands of the program, run in this process: a new one takes half a second of processor time for its imports."""
 
-from __future__ import annotations
-
 import io
 import json
 from contextlib import redirect_stderr, redirect_stdout

@@ -1,7 +1,5 @@
 """Copies of the checkout whose modules are compiled in another way: by another Python, or with other flags."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

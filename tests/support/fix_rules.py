@@ -4,8 +4,6 @@ A dictionary knows only which fields a message must always have.  Here are also 
 the arithmetic of quantities, and which states of an order can follow each other.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from decimal import Decimal

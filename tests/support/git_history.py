@@ -1,7 +1,5 @@
 """The releases, from the git history."""
 
-from __future__ import annotations
-
 import io
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The Go programs that tests start, built when they are asked for; as a program, it builds those that CI needs."""
 
-from __future__ import annotations
-
 import fcntl
 import subprocess
 from collections import UserDict

@@ -1,7 +1,5 @@
 """The event loop of async tests, which anyio's plugin fails if a callback of the loop raises an error."""
 
-from __future__ import annotations
-
 import asyncio
 
 from matchengine.util.grpc_poller import is_poller_error

@@ -1,7 +1,5 @@
 """The Java libraries of tests, which Maven copies into ``build``.  As a program, it fetches those of its arguments."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import subprocess

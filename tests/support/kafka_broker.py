@@ -1,7 +1,5 @@
 """Apache Kafka, which tests start as a broker."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 KAFKA = Path(__file__).resolve().parents[1] / "export" / "kafka"

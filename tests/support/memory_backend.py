@@ -1,7 +1,5 @@
 """A backend in memory: the nodes of a cluster share one log and one machine, which has applied all of it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that need a package which ``make venv`` does not install."""
 
-from __future__ import annotations
-
 import importlib.util
 
 import pytest

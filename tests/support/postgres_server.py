@@ -1,7 +1,5 @@
 """A PostgreSQL of a test's own, which listens only at a socket in a temporary directory."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import signal

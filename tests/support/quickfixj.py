@@ -1,7 +1,5 @@
 """QuickFIX/J, which tests start as a foreign FIX client."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from java_libraries import command_of

@@ -1,7 +1,5 @@
 """An event loop whose time the test moves."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 ``[0, *nightly(range(1, 20))]`` as the cases of a parametrized test runs all but the first at night.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import NamedTuple
 

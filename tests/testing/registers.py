@@ -1,7 +1,5 @@
 """A register that several clients read, write and swap: the smallest object whose histories can go wrong."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The checker's verdicts: known histories, all small ones against every order, and the bound."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

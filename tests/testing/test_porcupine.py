@@ -1,7 +1,5 @@
 """Porcupine, the checker that everybody uses, comes to the same verdicts."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import subprocess

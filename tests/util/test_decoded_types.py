@@ -1,7 +1,5 @@
 """No thread gets a type that msgspec is still analysing in another one."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 

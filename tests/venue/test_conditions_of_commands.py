@@ -1,7 +1,5 @@
 """Conditions from the clients to the books and back, and the words for their rejections."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine import BUY, SELL

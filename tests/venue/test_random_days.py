@@ -1,7 +1,5 @@
 """Random orders, outages and edits of schedules: what may trade, and when.  Both books play each history."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime
 from functools import cache

@@ -1,7 +1,5 @@
 """Full reports as rows and messages, with exact decimals."""
 
-from __future__ import annotations
-
 from decimal import Decimal, localcontext
 
 import pytest

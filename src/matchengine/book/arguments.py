@@ -4,8 +4,6 @@ Callers pass words, constants and NumPy scalars, but the engine takes only integ
 the same names as in ``ExchangeClient``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from decimal import Decimal

@@ -4,8 +4,6 @@ The engine takes a jump of its clock for an outage: it skips the phases in betwe
 Simulated time has no outages, so the clock stops at each timed event.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.book.commands import INSTRUMENT

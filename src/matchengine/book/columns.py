@@ -9,8 +9,6 @@ the errors are the same.  As an exception, a column also accepts a whole float o
 pandas, Polars and Arrow are recognized by their methods; none of these packages is imported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from decimal import Decimal

@@ -4,8 +4,6 @@ Each value is validated here, and keywords that exclude each other are refused. 
 left to the engine, so that they exist only once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@
 can, and shares such values between the original and the copy.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import warnings

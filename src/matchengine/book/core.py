@@ -7,8 +7,6 @@ Rules of this file.  All arguments are checked before the engine sees any of the
 used.
 """
 
-from __future__ import annotations
-
 import operator
 import threading
 from collections.abc import Callable, Mapping

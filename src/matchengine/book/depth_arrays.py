@@ -1,7 +1,5 @@
 """The best price levels of a book as arrays of a fixed shape."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from matchengine.book.arguments import parse_whole

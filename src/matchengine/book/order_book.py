@@ -9,8 +9,6 @@ results.  All state is in one ``Core``, whose lock guards the engine.  Pickles r
 an engine snapshot, so both must stay loadable.
 """
 
-from __future__ import annotations
-
 import copyreg
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Turns the engine's responses into orders and trades.  ``fast_reading.pyx`` gives the same results."""
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from matchengine.book.arguments import word_for

@@ -5,8 +5,6 @@ The engine's reports are returned without a header, and their ``command`` field 
 events get the number of the row that follows them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from contextlib import suppress
 from struct import Struct

@@ -8,8 +8,6 @@ an execution at most its recorded fill, and loses that quantity even if another 
 only the recording, every row is executed as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

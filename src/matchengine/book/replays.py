@@ -4,8 +4,6 @@ A call for each row would spend most of its time on Python objects.  A replay pa
 reads the packed reports with NumPy.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -8,8 +8,6 @@ must therefore get each command's response before the engine executes the next c
 same reports.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from matchengine.book.arguments import word_for

@@ -1,7 +1,5 @@
 """Chooses between the compiled and the plain Python version of a replay's inner loops."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from types import ModuleType
 

@@ -5,8 +5,6 @@ keywords.  The commands of simple rows are built in bulk with NumPy.  A row with
 ``time_in_force``, such as a stop price, goes through the same code as a single call.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

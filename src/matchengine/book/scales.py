@@ -7,8 +7,6 @@ Rules of this file.  Only floats are rounded to a step, and only by as much as f
 depends on the decimal context.  ``fast_numbers.pyx`` gives the same results.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal, InvalidOperation

@@ -6,8 +6,6 @@ Rules of this file.  A column that might change the meaning of a row is either r
 it in ``ignore``.  As with the headers of a CSV file, case, spaces and punctuation in column names do not matter.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 It recognizes NumPy's scalars without importing NumPy, which is optional.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from datetime import UTC, datetime, time, timedelta

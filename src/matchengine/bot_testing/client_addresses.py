@@ -4,8 +4,6 @@ Rules of this file.  Bots import it, so importing it loads none of these librari
 Addresses are found by their form and not by their names, so that a library's next version keeps none at Binance.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from functools import partial

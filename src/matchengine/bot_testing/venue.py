@@ -4,8 +4,6 @@ Rules of this file.  The venue has a thread and an event loop of its own, so a t
 That loop keeps real time, so a test may also freeze its clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

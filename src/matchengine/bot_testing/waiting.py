@@ -1,7 +1,5 @@
 """Waiting for a condition of a test, in real time, with or without an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math

@@ -1,7 +1,5 @@
 """``matchengine account``: limits, freezes and positions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Annotated, cast

@@ -1,7 +1,5 @@
 """``matchengine archive``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

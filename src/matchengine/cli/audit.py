@@ -1,7 +1,5 @@
 """``matchengine audit``."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from pathlib import Path

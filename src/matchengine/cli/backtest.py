@@ -1,7 +1,5 @@
 """``matchengine backtest``."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """``matchengine backup`` and ``matchengine restore``."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal
@@ -292,7 +290,7 @@ def _load_either(opened: OpenBackup, exchange: ExchangeStateMachine, store: Stor
         machine = SessionMachine(store)
         try:
             opened.load_into(machine)
-        except (ValueError, NewerVersionError):
+        except ValueError, NewerVersionError:
             raise ValueError(
                 f"file: neither the key-value store nor an exchange reads this backup ({error}). "
                 "For your own machine, call matchengine.restore(file, config, machine) in Python"

@@ -1,7 +1,5 @@
 """``matchengine book`` and ``matchengine quote``."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from matchengine.cli.calls import with_reader

@@ -1,7 +1,5 @@
 """``matchengine calendar``: when instruments trade."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path

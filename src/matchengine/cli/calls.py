@@ -1,7 +1,5 @@
 """Run a command's calls with a client or a reader of the exchange, which is closed afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """``matchengine cert``: certificates for nodes and clients."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal, TypeAlias
 

@@ -1,7 +1,5 @@
 """``matchengine chaos``."""
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import shutil

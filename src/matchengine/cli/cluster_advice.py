@@ -1,7 +1,5 @@
 """What ``matchengine cluster status`` advises about each member that is in trouble."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.replication.auth.expiry import CertificateExpiry

@@ -4,8 +4,6 @@ Rules of this file.  Everything is a pure function of what a probe has found.  T
 elections and changes of members to pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The commands of ``matchengine futures`` for operators: contracts, marks, funding rates and exempt accounts."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """``matchengine test``: a command for each control and each view of a test venue, with the parameters of its method."""
 
-from __future__ import annotations
-
 import http.client
 import inspect
 import ssl
@@ -122,7 +120,7 @@ def _call_with_progress(venue: VenueFile, name: str, arguments: Mapping[str, obj
 def _progress(venue: VenueFile) -> str:
     try:
         return str(_call(venue, "now", {}).get("progress", ""))
-    except (MatchEngineError, ValueError):  # only the control's own request decides its outcome
+    except MatchEngineError, ValueError:  # only the control's own request decides its outcome
         return ""
 
 

@@ -1,7 +1,5 @@
 """``matchengine demo``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from matchengine.cli.exits import Exit, complain

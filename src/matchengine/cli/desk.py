@@ -1,7 +1,5 @@
 """``matchengine ranking`` and ``actions``."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """``matchengine drill``."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import shutil

@@ -1,7 +1,5 @@
 """Entries of the log in words.  Ids of sessions are left out: who knows one can trade in it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``matchengine time``: the time of the exchange, and its repair."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from cyclopts import App

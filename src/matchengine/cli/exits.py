@@ -4,8 +4,6 @@ Rules of this file.  Text for people has the encoding of its stream, and a chara
 Data does not depend on the stream: JSON is ASCII, and CSV goes through :func:`csv_output`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -1,7 +1,5 @@
 """``matchengine export``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """``matchengine watch``, ``trades`` and ``orders``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """``matchengine fees``: the fee rates that accounts have instead of an instrument's."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import islice
 from typing import Annotated, Final

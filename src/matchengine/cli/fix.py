@@ -1,7 +1,5 @@
 """``matchengine fix``: a gateway for FIX clients."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os

@@ -1,7 +1,5 @@
 """``matchengine fix-session``: what the exchange keeps for the clients of FIX gateways."""
 
-from __future__ import annotations
-
 from cyclopts import App
 from rich.table import Column, Table
 

@@ -1,7 +1,5 @@
 """``matchengine futures``, with the commands about an account's wallet, positions and settings."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Final, Literal
 

@@ -1,7 +1,5 @@
 """The options with which ``matchengine instrument add`` and ``set`` name assets, and how those are shown."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal, TypeAlias
 
 from cyclopts import Parameter

@@ -1,7 +1,5 @@
 """``matchengine instrument set`` and ``matchengine instrument status``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, TypedDict, cast, get_type_hints
 

@@ -1,7 +1,5 @@
 """Whether the matching kernel was compiled, or the reference book runs in its place."""
 
-from __future__ import annotations
-
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads limits of accounts from a CSV file, and checks them as the leader will: a file with a mistake sets nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any, Final, cast

@@ -1,7 +1,5 @@
 """The log of a node process on stderr: one line for each event, as text or as JSON."""
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

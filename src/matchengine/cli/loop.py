@@ -1,7 +1,5 @@
 """Run a coroutine on uvloop if it is installed."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """The command line.  Each command's module is imported when the command is used."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from enum import Enum

@@ -1,7 +1,5 @@
 """``matchengine market``."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from rich.table import Table

@@ -1,7 +1,5 @@
 """``matchengine member add``, ``remove`` and ``list``."""
 
-from __future__ import annotations
-
 from cyclopts import App
 from rich.table import Table
 

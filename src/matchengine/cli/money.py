@@ -1,7 +1,5 @@
 """``matchengine asset``, ``deposit``, ``transfer``, ``withdraw``, ``balances`` and ``bust``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, TypeAlias
 

@@ -1,7 +1,5 @@
 """``matchengine movements`` and ``statement``."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated, Final, TypeAlias
 

@@ -6,8 +6,6 @@ votes and acknowledgements for that member.  It founds a cluster only when ``mat
 A directory that has been a member's is never added again by its own node, so a removal lasts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets

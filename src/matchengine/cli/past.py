@@ -5,8 +5,6 @@ when on the journal is complete.  Its exit code is then 1, unless it reads by se
 way, whose first reports are gone sooner or later.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterable, Callable, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """``matchengine log show``."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path

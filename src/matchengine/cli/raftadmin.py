@@ -1,7 +1,5 @@
 """``raftadmin``: calls the RaftAdmin service, on matchengine nodes and on HashiCorp Raft nodes."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time

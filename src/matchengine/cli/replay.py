@@ -1,7 +1,5 @@
 """``matchengine replay``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

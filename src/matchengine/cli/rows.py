@@ -1,7 +1,5 @@
 """Rows of the journal as a table or as CSV, a page at a time."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime

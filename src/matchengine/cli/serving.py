@@ -1,7 +1,5 @@
 """Run a node as a process, and report why it stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from matchengine.cli.exits import Exit, complain, explained

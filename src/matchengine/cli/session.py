@@ -1,7 +1,5 @@
 """``matchengine session list`` and ``matchengine session close``."""
 
-from __future__ import annotations
-
 from typing import Annotated, TypeAlias
 
 from cyclopts import App

@@ -1,7 +1,5 @@
 """Answers as text for the terminal and as JSON."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """``matchengine simulate``."""
 
-from __future__ import annotations
-
 import secrets
 import sys
 import time

@@ -1,7 +1,5 @@
 """Times as people write them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
@@ -33,7 +31,7 @@ def parse_time(text: str, now: datetime) -> datetime:
         parts = _TIME.fullmatch(words)
         if parts and (parts["date"] or parts["clock"]):
             return _assemble(parts["date"] or "today", parts["clock"] or "00:00", parts["offset"] or "Z", now)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     raise ValueError(f"{text[:_SHOWN]!r} is not a time such as {_EXAMPLES}")
 

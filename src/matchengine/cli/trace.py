@@ -1,7 +1,5 @@
 """``matchengine trace``: where the time of an entry goes."""
 
-from __future__ import annotations
-
 from statistics import median
 from typing import Annotated
 

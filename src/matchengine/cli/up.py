@@ -1,7 +1,5 @@
 """``matchengine up``."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

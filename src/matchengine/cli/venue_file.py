@@ -1,7 +1,5 @@
 """``matchengine init`` and ``matchengine apply``."""
 
-from __future__ import annotations
-
 import sys
 from itertools import groupby
 from pathlib import Path

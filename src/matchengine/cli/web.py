@@ -1,7 +1,5 @@
 """``matchengine web``: the gateway for REST, WebSocket and browsers."""
 
-from __future__ import annotations
-
 import gc
 from pathlib import Path
 from typing import Annotated, Final, Literal

@@ -1,7 +1,5 @@
 """Temporary directories on a real disk, because a sync to a file system in memory proves nothing."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

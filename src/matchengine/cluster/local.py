@@ -1,7 +1,5 @@
 """A cluster of node processes on the loopback interface."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """One node in its own process."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

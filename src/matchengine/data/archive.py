@@ -1,7 +1,5 @@
 """Follows the journal, and writes each of its rows into a file exactly once."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence

@@ -4,8 +4,6 @@ An archive of everything is a drop copy, which only administrators get.  One of 
 their feeds, which are the parts of the journal that viewers and traders may read.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing

@@ -8,8 +8,6 @@ a gap.  A gap is stored before the rows behind it, and a position after the rows
 columns with the same decimal places, because programs that read a whole directory take the types from the first one.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterator

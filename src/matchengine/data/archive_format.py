@@ -5,8 +5,6 @@ decimal places and the file's place in the feed, so the footer's metadata has on
 have neither.
 """
 
-from __future__ import annotations
-
 import zlib
 from contextlib import suppress
 from pathlib import Path

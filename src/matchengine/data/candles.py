@@ -1,7 +1,5 @@
 """Candles of any interval from a table of trades."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

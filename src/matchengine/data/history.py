@@ -4,8 +4,6 @@ Rules of this file.  No row is missing in silence.  A query that names a beginni
 raises GapError.  Any other warns if older rows are no longer kept, and raises GapError if that leaves none.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing

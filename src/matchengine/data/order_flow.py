@@ -1,7 +1,5 @@
 """Order flow from files, and to a running exchange."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection, Mapping
 from decimal import Decimal

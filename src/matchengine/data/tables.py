@@ -5,8 +5,6 @@ column whose numbers fit no decimal type together has their texts.  A field with
 market order, is null.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Assets: the currencies and coins that accounts hold, their totals, and each instrument's base and quote asset."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from struct import Struct
 from typing import Final

@@ -7,8 +7,6 @@ Rules of this file.  The results are replicated, so no public function raises an
 sent.  Commands are identified by their position in the batch, as in reports.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Sequence

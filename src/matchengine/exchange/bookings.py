@@ -4,8 +4,6 @@ Rules of this file.  A balance changes here only through a full report's movemen
 unit.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from matchengine.exchange.books import Books

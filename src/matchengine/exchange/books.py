@@ -6,8 +6,6 @@ neither on the hash seed nor on how a batch is divided into steps.  The exceptio
 instruments that exist, and numbers that fit their fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Final, Protocol
 

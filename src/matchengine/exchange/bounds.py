@@ -1,7 +1,5 @@
 """The valid values of rules and limits, against which both commands and snapshots are checked."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.exchange import levels

@@ -8,8 +8,6 @@ holds lock the funds that it has to take back, but only after checking that this
 A party may have spent what it received.  The command can name a covering account (``cover``) to pay that shortfall.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, insort
 from collections import Counter

@@ -20,8 +20,6 @@ Only ASSIGN has instruments, and only SET and EXTEND have a timetable.  ``table`
 ``since`` is 0.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Order book checksums, with which a client verifies its local copy of a book."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator
 from itertools import chain, groupby, islice

@@ -4,8 +4,6 @@ A positive decimal number below 2^63, without leading zeros, maps to itself.  An
 least 2^63.  The exchange remembers such texts for a while, so that reports can show the original id.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cache

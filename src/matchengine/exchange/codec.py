@@ -10,8 +10,6 @@ many records may read single fields without unpacking the rest, such as a record
 fields whose offsets ``full_reports.py`` defines.  The names that ``__all__`` leaves out are internal to matchengine.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Container, Iterator
 from itertools import compress, repeat, starmap
@@ -350,7 +348,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
                 self.type, self.side, how, self.flags, self.instrument, self.account, self.invalid,
                 self.cl_ord_id, self.orig_cl_ord_id, self.price, self.quantity,
             )  # fmt: skip
-        except (struct.error, TypeError):
+        except struct.error, TypeError:
             raise _misfit(self, "BBnnBIIIQQqq") from None
         if self.conditions is not None:
             record = self.conditions.pack() + record

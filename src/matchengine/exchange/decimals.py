@@ -6,8 +6,6 @@ malformed, too precise, zero, negative, off the tick or lot, overflow.  No step 
 budgets are rounded.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Final
 

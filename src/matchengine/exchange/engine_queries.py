@@ -1,7 +1,5 @@
 """The engine's read-only queries about instruments, orders, accounts and money."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from heapq import nsmallest
 from typing import Final

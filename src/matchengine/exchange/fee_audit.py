@@ -5,8 +5,6 @@ do not show how an order's earlier fees were rounded, or whether a rebate was ca
 unit, and a rebate may be smaller than its rate implies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

@@ -5,8 +5,6 @@ rate, and the asset in which fees are paid, can change afterwards, so the rate i
 An order's hold (the funds locked for it) therefore always covers its fee.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from matchengine.exchange.queries import InstrumentAssets

@@ -5,8 +5,6 @@ payment that the bank has made.  A freeze does not stop transfers to or from the
 it stop trading; the account limit BLOCKED does that.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable
 from itertools import pairwise

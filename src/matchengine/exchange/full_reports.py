@@ -5,8 +5,6 @@ parts follow in the order of their bits in ``parts``, except that the fee roundi
 books write most full reports, but the engine, the treasury and the clearing house write their own.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from enum import IntEnum, StrEnum

@@ -12,8 +12,6 @@ An all-or-nothing group of requests is checked as a whole before any money moves
 none if any is out of sequence or has a source that is one too many.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from struct import Struct

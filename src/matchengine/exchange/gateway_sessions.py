@@ -7,8 +7,6 @@ belong to it.  They are executed if and only if the change is accepted, so order
 together.  The exchange does not interpret these numbers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import IntEnum
 from struct import Struct, error

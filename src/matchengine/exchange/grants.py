@@ -7,8 +7,6 @@ level 7 on, a gateway can name the trader for whom it sends a command.  Both mus
 naming a trader never widens access.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Instruments: their symbols, tick sizes and lot sizes, and the table that numbers them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import gcd
 from typing import Final, TypeAlias

@@ -44,8 +44,6 @@ REJECTED, MALFORMED_BATCH.
 A leader must not propose a version above :data:`VERSION`; a replica that finds one stops (:class:`NewerLayoutError`).
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

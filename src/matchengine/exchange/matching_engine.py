@@ -5,8 +5,6 @@ engine handles everything around it: batch headers, exchange time, instruments, 
 treasury and the clearing house.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from copy import deepcopy

@@ -4,8 +4,6 @@ Rules of this file.  The audit shares no arithmetic with the books, and trusts n
 from movements, and recomputes holds from the order state in reports.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ fit its field, except in an outcome or in the reports of a bust, which are packe
 the form of a request; the exchange decides whether to accept it.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Sequence

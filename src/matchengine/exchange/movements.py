@@ -6,8 +6,6 @@ from a futures wallet have no offsetting row, because the money enters or leaves
 not a movement: it only shifts funds between free and locked.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

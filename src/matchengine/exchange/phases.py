@@ -4,8 +4,6 @@ This table is the single definition: the reference book reads it, tests check th
 docs/reference/auctions.md shows it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

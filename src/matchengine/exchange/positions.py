@@ -1,7 +1,5 @@
 """Position arithmetic, which the kernel also calls for rare operations: busts, and changes of tick size or lot size."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The results of queries to an exchange; prices are in ticks, quantities in lots."""
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 import msgspec

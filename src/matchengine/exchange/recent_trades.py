@@ -5,8 +5,6 @@ recent volume, so the rankings of accounts value holdings at the median.  The bo
 level MEDIAN_PRICES on.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate

@@ -73,8 +73,6 @@ features that depend on time, such as expiries, schedules, rate limits and contr
 text client ids, which happens once per batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from struct import Struct
 from typing import Any, Final

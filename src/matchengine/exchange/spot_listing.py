@@ -3,8 +3,6 @@
 body = u8 may relist | a KIND_INSTRUMENT_ASSETS body, whose instrument is ignored | a KIND_INSTRUMENT body
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -3,8 +3,6 @@
 The balances themselves are in the books, which place holds and settle fills as part of matching.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from itertools import chain

@@ -3,8 +3,6 @@
 Prices are ticks and quantities are lots, both signed 64-bit integers.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 MAX_INT64 = 2**63 - 1

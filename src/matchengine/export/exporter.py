@@ -5,8 +5,6 @@ target again.  It passes a gap, or goes on with another cluster, only if the ope
 that the target has lost are written again before any new ones, so that they stay in order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

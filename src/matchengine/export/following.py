@@ -4,8 +4,6 @@ Rules of this file.  A position is a log index of one cluster.  A target stores 
 it, and portions are whole log entries, so an export that goes on from its stored position has each row once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress

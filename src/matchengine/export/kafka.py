@@ -1,7 +1,5 @@
 """Kafka as the target of an export."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager, closing

@@ -4,8 +4,6 @@ Rules of this file.  Calls that block run on one thread, for a second at a time.
 client is closed during a call.  A connection is not used after an error: the next one ends its open transaction.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

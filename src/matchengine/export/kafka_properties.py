@@ -3,8 +3,6 @@
 Rules of this file.  No message quotes a line of the operator's file, which may have a secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

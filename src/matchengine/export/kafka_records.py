@@ -3,8 +3,6 @@
 Rules of this file.  The records of a topic and their order depend on the log alone, not on where a portion of it ends.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Sequence
 from itertools import chain

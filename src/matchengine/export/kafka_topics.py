@@ -7,8 +7,6 @@ exporter disturbs no other, so it can be refused without harm.  The position has
 for the topic with that id.  A topic may appear at any moment, so its settings are checked when its id is first seen.
 """
 
-from __future__ import annotations
-
 import secrets
 import socket
 from collections import Counter

@@ -3,8 +3,6 @@
 Rules of this file.  The monitor asks the nodes on connections of its own, so it keeps measuring while the export waits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence
@@ -120,7 +118,7 @@ class ExportMonitor(Collector):
                 # A new reader each time, because the export may have moved on to a restored cluster.
                 async with ExchangeReader(nodes, tls=tls, timeout_s=_TIMEOUT_S, prefer_nonvoters=False) as reader:
                     is_up_to_date = await self._poll(reader)
-            except (MatchEngineError, CredentialsError):
+            except MatchEngineError, CredentialsError:
                 is_up_to_date = False  # the nodes may be trading where this process cannot reach them
             if is_up_to_date:
                 self._stalled_since_s = None

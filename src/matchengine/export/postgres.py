@@ -3,8 +3,6 @@
 Rules of this file.  No message has the URL, or a part of it that could be a password.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket
@@ -115,7 +113,7 @@ def _parse_url(url: str) -> str:
     """The parameters of a connection.  libpq's own errors would quote the URL."""
     try:
         given = None if _MISPLACED_AT.match(url) else conninfo_to_dict(url)
-    except (psycopg.ProgrammingError, UnicodeError):
+    except psycopg.ProgrammingError, UnicodeError:
         given = None
     if given is None:
         raise ValueError(

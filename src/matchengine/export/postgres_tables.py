@@ -5,8 +5,6 @@ and moves it.  So rows arrive once, also if a commit is not answered or another 
 names the newest row of each table, and counts for a table only while that row is there; older rows may be deleted.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import AsyncGenerator, Collection, Iterator, Sequence

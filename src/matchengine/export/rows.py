@@ -3,8 +3,6 @@
 Rules of this file.  Rows come in slices of bounded size, because one log entry may have millions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from operator import attrgetter
 from typing import Final

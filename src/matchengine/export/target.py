@@ -1,7 +1,5 @@
 """What an export needs of the system that it writes to."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager

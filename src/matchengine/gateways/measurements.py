@@ -3,8 +3,6 @@
 Rules of this file.  The outcomes are a fixed set, so no client can add a value to a label.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.util.histogram import Histogram

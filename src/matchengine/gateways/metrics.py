@@ -1,7 +1,5 @@
 """The metrics of a gateway.  The documentation site lists them; it finds them by the names of the calls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import Metric

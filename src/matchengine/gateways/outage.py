@@ -1,7 +1,5 @@
 """What a gateway knows and logs about a time in which it cannot use its cluster."""
 
-from __future__ import annotations
-
 import logging
 from typing import Final
 

@@ -3,8 +3,6 @@
 They have a port of their own: clients can fill theirs, and an orchestrator would then kill a gateway for being busy.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """Recognizes the binary formats that users give in place of a CSV file, and says how to convert them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds and reads the files that a user has named."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

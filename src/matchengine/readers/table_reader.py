@@ -6,8 +6,6 @@ that has two readings is refused.  So is a value in a column that is not read bu
 such columns are left out with a warning.  Every error is an InputError with the file, the line and the cause.
 """
 
-from __future__ import annotations
-
 import contextlib
 import csv
 import io

@@ -1,7 +1,5 @@
 """The times in a column of a table, as exchanges, programs and spreadsheets write them."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Takes the commands of a node's own program to the leader, whichever node that is."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial

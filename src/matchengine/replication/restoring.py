@@ -1,7 +1,5 @@
 """Restores a backup of a user's state machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from os import PathLike
 from pathlib import Path

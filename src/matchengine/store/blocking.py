@@ -1,7 +1,5 @@
 """The blocking version of the store's client, which :mod:`matchengine.sync` exports."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing, contextmanager
 from functools import wraps

@@ -11,8 +11,6 @@ of held leases.  Each lane keeps its order and admits few commands at a time, so
 
 # ruff: noqa: SLF001 - a client and its leases work together
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress

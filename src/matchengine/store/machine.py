@@ -9,8 +9,6 @@ works sends :class:`Expire`.  That command must find the lease unrenewed at thre
 Each wait begins at the check before it, so a pause of any length uses up at most one wait.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable
 from operator import itemgetter

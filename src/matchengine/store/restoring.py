@@ -1,7 +1,5 @@
 """What must change in a store that comes from a backup, so that its locks keep their guarantees."""
 
-from __future__ import annotations
-
 import time
 
 import msgspec

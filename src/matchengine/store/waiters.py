@@ -1,7 +1,5 @@
 """The callers of one client that wait for one lock.  They share a watch, because a node limits the open calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Runs a :class:`matchengine.Machine` in a unit test as a node would, beside a twin that is restored from snapshots."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable

@@ -8,8 +8,6 @@ is local (Herlihy and Wing, 1990, theorem 1), so a history is checked part by pa
 A search that would take too long ends with :attr:`Verdict.UNKNOWN`, never with a guess.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, Generic, Protocol, TypeVar

@@ -1,7 +1,5 @@
 """Snapshots in memory, for tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

@@ -9,8 +9,6 @@ After a failed sync the sectors that it did not write count as clean, as in Linu
 later sync writes them, and a power loss takes them (Rebello et al., ATC 2020).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Sequence

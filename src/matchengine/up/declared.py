@@ -1,7 +1,5 @@
 """What a venue does wherever its nodes and gateways run: it applies its file, and lets its orders flow."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The files of the venues that ``matchengine up`` runs when none is named."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final, Literal, TypeAlias

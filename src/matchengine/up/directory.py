@@ -1,7 +1,5 @@
 """The directory of a venue: one ``up`` at a time uses it, and it keeps the addresses from one start to the next."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """The keys of a venue as CSV files: one to hand out to the traders, and one that the operators keep."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -3,8 +3,6 @@
 The package ``cryptography`` is imported where it is needed, because a venue without HTTPS can do without it.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from datetime import UTC, datetime, timedelta
@@ -71,7 +69,7 @@ def _certified(directory: Path) -> tuple[list[str], datetime]:
     try:
         certificate = x509.load_pem_x509_certificate((directory / CERTIFICATE).read_bytes())
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (OSError, ValueError, x509.ExtensionNotFound):
+    except OSError, ValueError, x509.ExtensionNotFound:
         return [], datetime.now(UTC)
     hosts = [str(each.value) for each in names if isinstance(each, x509.DNSName | x509.IPAddress)]
     return [f"[{each}]" if ":" in each else each for each in hosts], certificate.not_valid_after_utc

@@ -5,8 +5,6 @@ is used while it can be bound, because clients have it as their default.  Nodes 
 because the members of a cluster are known by their addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from typing import Final, Literal

@@ -4,8 +4,6 @@ Rules of this file.  Every step of the start can be repeated, so the start after
 Every child stops when its standard input ends, so none outlives this process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

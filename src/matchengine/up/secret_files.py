@@ -1,7 +1,5 @@
 """The files with secrets in the directory of a venue, whose modes the venue sets itself."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

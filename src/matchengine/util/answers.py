@@ -3,8 +3,6 @@
 Replicas may cut the chunks at different places; the bytes are equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, TypeAlias
 

@@ -1,7 +1,5 @@
 """Tries addresses before a server binds them, explains why one cannot be bound, and how to fix it."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reading values of known length from a sequence of chunks whose bounds mean nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

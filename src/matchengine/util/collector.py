@@ -6,8 +6,6 @@ Rule of this file: the collector's callbacks are built-in functions.  In a Pytho
 during the collection would raise its KeyboardInterrupt, and the collector would swallow it.
 """
 
-from __future__ import annotations
-
 import gc
 import threading
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """What the name of a column in a user's table says about it."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from typing import Final

@@ -4,8 +4,6 @@ A block has the size of the data as u32 (little-endian), and then one LZ4 block.
 shrink to a quarter, in less time than it takes to send and store the other three.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import lz4.block

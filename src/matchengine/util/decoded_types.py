@@ -5,8 +5,6 @@ thread that decodes into that class meanwhile crashes the process.  So every typ
 :func:`prepared` on its way to msgspec.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import Final, TypeVar
 

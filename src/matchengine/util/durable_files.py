@@ -4,8 +4,6 @@ A node writes its data through :mod:`replication.storage.files`, whose file syst
 is synced in a scratch directory (:mod:`util.scratch`).
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from contextlib import suppress

@@ -4,8 +4,6 @@ Rules of this file.  The message installs the packages of an extra, and never th
 public registry, that name belongs to another project.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ All event loops of a process share one poller.  It raises in any of them when a 
 closed, or when the loop of another thread has taken an event first.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

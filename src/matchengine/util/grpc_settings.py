@@ -10,8 +10,6 @@ reconnects stands still until the deadline of the call, unless the process also 
 as all commands do.  Without the handlers, calls in a forked child hang.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Durations, counted by size: cheap enough for every entry of the log."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import Final
 

@@ -4,8 +4,6 @@ On Windows, a wait for a lock or a process lets no signal handler run.  Elsewher
 has given to another thread.  So these waits return to the interpreter at short intervals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import threading

@@ -9,8 +9,6 @@ out again, and never succeeds.  gRPC does not show how much of a message has arr
 A caller that receives many messages starts its timer anew with each of them, and never counts the time in a queue.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 #: Half a Mbit/s, which is less than TCP carries at a round trip of 150 ms with 1 % loss.

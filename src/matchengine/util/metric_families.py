@@ -1,7 +1,5 @@
 """Turns values into metrics, and metrics into a page for Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import accumulate
 from typing import Final

@@ -1,7 +1,5 @@
 """The HTTP port for Prometheus and for the probes of an orchestrator.  It answers one request, and closes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
@@ -86,7 +84,7 @@ class MonitoringPort:
                 # Until the client has closed: to close first could cut the answer off.
                 while await reader.read(_MAX_HEAD_BYTES):
                     pass
-        except (OSError, EOFError, TimeoutError, asyncio.LimitOverrunError):
+        except OSError, EOFError, TimeoutError, asyncio.LimitOverrunError:
             pass  # the client has gone, or sent something else
 
     async def _answer(self, head: bytes) -> bytes:

@@ -1,7 +1,5 @@
 """Text from elsewhere on a terminal, in a log and in a spreadsheet: it can write no line, colour or formula."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

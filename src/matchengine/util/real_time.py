@@ -3,8 +3,6 @@
 A test venue and its clients share their process with the test, but their timeouts must pass in real time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The name of such a directory says what it is, so child processes know it too, an
 The name contains a checksum of the directory's place: a directory that is renamed, moved or copied is synced again.
 """
 
-from __future__ import annotations
-
 import os
 import zlib
 from collections.abc import Iterator

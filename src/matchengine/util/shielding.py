@@ -1,7 +1,5 @@
 """Work that goes on when its caller gives up, such as that of a thread or an entry of the log."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Protocol, TypeVar

@@ -4,8 +4,6 @@ Rules of this file.  The content decides the form of a file, never its name.  Ev
 functions that take a path begin its text with that path.
 """
 
-from __future__ import annotations
-
 import bz2
 import codecs
 import contextlib

@@ -5,8 +5,6 @@ to the task again, so only the collector would free them.  That is too late for 
 open for as long as the call exists, even after its channel is closed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from typing import Any, TypeVar

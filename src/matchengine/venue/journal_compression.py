@@ -4,8 +4,6 @@ gRPC's own compression is off at a node's port, because it would also apply to t
 responses are compressed, and their reader knows the size before it expands them.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypeVar
 
 from google.protobuf.message import DecodeError

@@ -4,8 +4,6 @@ Rules of this file.  The journal is never ahead of the state: a restore discards
 directory that tells another history than the state stops the node, and stays as it is.  A failed write is final.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  Each segment is durable as soon as it is copied, so the nex
 holds one segment or one checkpoint.  A timeout applies to one response, and doubles for a node that has missed it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing

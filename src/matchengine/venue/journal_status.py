@@ -1,7 +1,5 @@
 """The status of a journal as a message, and in words for the log of a node and for commands."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Final

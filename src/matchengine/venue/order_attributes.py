@@ -1,7 +1,5 @@
 """The fields of ``NewOrder`` that are packed as its attributes, for all code that only passes them on."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.exchange.levels import ATTRIBUTE_FLAGS, HIDDEN_ORDERS, LINKED_ORDERS, ORDER_ATTRIBUTES

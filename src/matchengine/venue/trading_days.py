@@ -4,8 +4,6 @@ Rules of this file.  A trading day has the date on which it ends.  A local time 
 two, and one that does not exist is the moment at which the clocks jump over it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

@@ -5,8 +5,6 @@ it is made.  A string that cannot be translated does not fail the batch.  Its re
 field, so the reject passes through the log and keeps its position among the answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import accumulate, compress, groupby
 from operator import attrgetter, itemgetter

@@ -1,7 +1,5 @@
 """The futures terms of commands and the futures part of reports, between decimal strings and packed records."""
 
-from __future__ import annotations
-
 from typing import Final, cast
 
 from matchengine.exchange.codec import AMOUNT_DECIMALS, FuturesTerms, amount_fields

@@ -1,7 +1,5 @@
 """Movements of assets with decimal strings.  A node translates them for a page, and a client for a feed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, cast
 

@@ -1,7 +1,5 @@
 """Packed reports and trades with decimal strings.  A node translates them for its client, or the client does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from itertools import compress
 from types import MappingProxyType

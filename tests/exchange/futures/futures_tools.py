@@ -1,7 +1,5 @@
 """A venue with contracts that tests drive with decimal strings, and random histories of packed batches."""
 
-from __future__ import annotations
-
 import random
 from decimal import Decimal
 from itertools import count

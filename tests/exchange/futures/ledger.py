@@ -8,8 +8,6 @@ Rules of this file.  It shares no code with the clearing house, and follows the 
 commands of ``futures_tools.random_history``.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter, deque
 from dataclasses import replace

@@ -5,8 +5,6 @@ nothing that it can calculate.  Prices are counted in the 8th decimal, quantitie
 smallest unit.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from fractions import Fraction
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Each function returns all reasons that apply, since the manual does not rank the
 must show as needed and available, or None.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 from ledger_accounts import cut, rounded_up

@@ -4,8 +4,6 @@ Rules of this file.  It shares no code with the clearing house.  It never solves
 the exact cost at a given price with the stake.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 from math import ceil, floor, inf
 

@@ -1,7 +1,5 @@
 """Lets a release record histories of futures at its newest level; docs/internals/releasing.md has the command."""
 
-from __future__ import annotations
-
 import random
 from itertools import count
 

@@ -3,8 +3,6 @@
 The batches are stored, so no change of a generator can alter a history.  ``record_histories.py`` writes the files.
 """
 
-from __future__ import annotations
-
 import lzma
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Worked examples from Binance's documents and public responses, each through the engine.  Amounts are USDT."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from futures_tools import BUY, SELL, Desk

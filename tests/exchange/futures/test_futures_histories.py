@@ -1,7 +1,5 @@
 """Random histories: all ways to execute one give the same bytes, and every state keeps the invariants."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The rules of the clearing house, and the traps of putting it in front of books that know nothing of margin."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from functools import partial
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """A FIX gateway beside a node in the same process, and its client."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import asynccontextmanager
@@ -62,7 +60,7 @@ async def log_on(client, *fields):
         while True:
             try:
                 return await asyncio.to_thread(client.log_on, *fields)
-            except (ConnectionRefusedError, AssertionError):
+            except ConnectionRefusedError, AssertionError:
                 await asyncio.sleep(0.005)
 
 

@@ -1,7 +1,5 @@
 """An exchange in memory for one FIX session, which counts round trips.  Nothing trades there."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from types import SimpleNamespace

@@ -1,7 +1,6 @@
 """What a client of FIX 4.2 hears, and the requests for definitions and trading sessions in both versions."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 import pytest
 from tests.gateways.fix.fix_desk import RESET, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures

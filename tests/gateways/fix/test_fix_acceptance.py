@@ -1,7 +1,5 @@
 """The session layer against QuickFIX's acceptance scripts, on simulated time, with an application that echoes."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

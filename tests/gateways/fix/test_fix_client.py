@@ -1,7 +1,5 @@
 """A client of the gateway with its connection, and the exchange as the gateway sees it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """When a session takes a message to have been sent, whatever the client's clock shows."""
 
-from __future__ import annotations
-
 import pytest
 
 from fix_client import encode

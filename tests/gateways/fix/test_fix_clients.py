@@ -1,7 +1,6 @@
 """FIX clients at a gateway, beside a node in the same process: what a Logon brings them, and what it does not."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 import asyncio
 import time

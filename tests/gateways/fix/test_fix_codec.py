@@ -1,7 +1,5 @@
 """The codec and the session with correct, damaged and malicious bytes."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,6 @@
 """FIX offers no futures, also to a client whose account trades them elsewhere."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,6 @@
 """What a client hears when its gateway stops, and when an instrument is delisted."""
 
 # ruff: noqa: F811 - fixtures
-from __future__ import annotations
 
 import asyncio
 

@@ -1,7 +1,6 @@
 """What a FIX client learns of the past: all that the journal keeps, from any gateway, and that the rest is gone."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 import asyncio
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """A connection with a client that reads slowly, sends much or goes away."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from types import SimpleNamespace

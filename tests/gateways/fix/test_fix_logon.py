@@ -1,7 +1,5 @@
 """A Logon at the turn of a period, from a client whose clock differs."""
 
-from __future__ import annotations
-
 from datetime import time
 
 import pytest

@@ -1,7 +1,5 @@
 """A gateway that cannot tell what happens at the exchange ends its sessions, and takes no new ones."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from types import SimpleNamespace

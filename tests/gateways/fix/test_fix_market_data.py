@@ -1,7 +1,5 @@
 """What a client is told about a book."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import permutations
 from unittest.mock import AsyncMock, Mock

@@ -1,7 +1,6 @@
 """What a FIX client hears of money, and the orders that come with it."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 import pytest
 from tests.gateways.fix.fix_desk import RESET, STATE, Desk, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures

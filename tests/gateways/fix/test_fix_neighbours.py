@@ -1,7 +1,6 @@
 """What one client sends harms no other client, and a gateway is ready only if an order can pass."""
 
 # ruff: noqa: F811 - fixtures
-from __future__ import annotations
 
 import asyncio
 from contextlib import asynccontextmanager

@@ -5,7 +5,6 @@ about those do not apply.
 """
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 

@@ -1,7 +1,5 @@
 """What the fields of an order mean to the exchange."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.gateways.fix.codec import Message

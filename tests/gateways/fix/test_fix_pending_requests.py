@@ -1,7 +1,5 @@
 """Requests that wait for their first reports."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.gateways.fix import pending_requests

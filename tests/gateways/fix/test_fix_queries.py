@@ -1,7 +1,5 @@
 """What a FIX client can ask a gateway, beside a node in the same process."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A gateway that has lost the cluster looks for it again without a pause in which it could miss a leader."""
 
-from __future__ import annotations
-
 import asyncio
 
 from matchengine.errors import NoLeaderError

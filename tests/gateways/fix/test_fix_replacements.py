@@ -1,7 +1,5 @@
 """Replacements that repeat or change the terms of an order, at a node in the same process."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

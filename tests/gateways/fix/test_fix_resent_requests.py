@@ -1,7 +1,6 @@
 """A resent request gets its true outcome, or is told that this is unknown.  None of an earlier numbering executes."""
 
 # ruff: noqa: F811 - fixtures
-from __future__ import annotations
 
 import asyncio
 import time

@@ -1,7 +1,6 @@
 """How often the gateway goes to the cluster for a request."""
 
 # ruff: noqa: F811 - arguments are fixtures
-from __future__ import annotations
 
 import asyncio
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The rules about windows, resending and outcomes, one by one, and the round trips that a backlog takes."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

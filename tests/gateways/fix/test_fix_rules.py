@@ -1,7 +1,5 @@
 """The checker of the tests' client notices the mistakes that it is there for."""
 
-from __future__ import annotations
-
 import pytest
 
 from fix_rules import Checker

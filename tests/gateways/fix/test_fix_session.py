@@ -1,7 +1,5 @@
 """The rules of a session, one by one, on simulated time.  QuickFIX's scripts go further, where they are at hand."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

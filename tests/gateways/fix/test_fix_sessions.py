@@ -1,7 +1,5 @@
 """FIX sessions over Logons that are refused, periods that end, and gateways that come and go."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -1,7 +1,5 @@
 """The file that defines FIX sessions, and the periods of their schedules."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, time
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """What a gateway stores about a session: never less than a next gateway needs, and never more than the client has."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

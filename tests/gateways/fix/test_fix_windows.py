@@ -1,7 +1,6 @@
 """A request is executed within its window or never, and is rejected only when that is certain."""
 
 # ruff: noqa: F811 - fixtures
-from __future__ import annotations
 
 import asyncio
 import time

@@ -1,7 +1,5 @@
 """A day of trading with python-binance as it is; only the addresses are changed.  See ``ccxt_day.py``."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

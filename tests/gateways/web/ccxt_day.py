@@ -3,8 +3,6 @@
 python ccxt_day.py http://127.0.0.1:8080 KEY SECRET
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

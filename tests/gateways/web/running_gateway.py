@@ -1,7 +1,5 @@
 """Callers of a web gateway, which is that of a venue in this process, or a process that can be killed."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

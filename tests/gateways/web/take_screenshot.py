@@ -3,8 +3,6 @@
 On the market of ``matchengine up``, the leader has been killed, and a trader has bought and has orders in the book.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """etcd, kube-apiserver and kube-controller-manager on loopback.  As a program, it fetches what the dry run needs."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

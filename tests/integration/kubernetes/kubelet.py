@@ -1,7 +1,5 @@
 """In the place of kubelet, scheduler and DNS: runs the pods of a real API server as processes.  For a sandbox only."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import os
@@ -34,7 +32,7 @@ def get(host, port, path):
     try:
         connection.request("GET", path)
         return connection.getresponse().status
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 0
     finally:
         connection.close()

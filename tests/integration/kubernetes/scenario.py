@@ -1,7 +1,5 @@
 """Follows docs/guides/kubernetes.md in the current directory, as a sandbox's first process: ``ENGINE DATABASE``."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

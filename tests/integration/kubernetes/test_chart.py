@@ -1,7 +1,5 @@
 """The Helm chart: what Helm and a real API server say about it, and its pods as processes."""
 
-from __future__ import annotations
-
 import inspect
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What a node does about calls that take its time before any limit applies."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import subprocess

@@ -1,7 +1,5 @@
 """One client can keep the exchange from executing orders for a part of the time only."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Certificates of one cluster, of a stranger, and one that has ended."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A node with certificates, on which eve has orders of which other traders must learn nothing."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from decimal import Decimal, InvalidOperation
 

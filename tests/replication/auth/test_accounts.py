@@ -1,7 +1,5 @@
 """Traders act for the accounts that they are granted: on every node, after a restart, and in every method."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

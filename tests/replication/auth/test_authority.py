@@ -1,7 +1,5 @@
 """The files of an authority, and what an interrupted renewal leaves behind."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

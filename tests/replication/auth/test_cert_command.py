@@ -1,7 +1,5 @@
 """``matchengine cert``: what it prints, what it refuses, and that OpenSSL agrees."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

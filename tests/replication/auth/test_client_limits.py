@@ -1,7 +1,5 @@
 """The calls of one client are limited, in a second and in flight, and no other client notices it."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Clusters with certificates: who is taken for whom, and new certificates while clients trade."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 

@@ -1,7 +1,5 @@
 """The files of ``--tls``: what is refused, and what happens when they change."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

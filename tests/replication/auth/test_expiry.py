@@ -1,7 +1,5 @@
 """Certificates that expire: the announcement, and the end of what is open."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ssl

@@ -1,7 +1,5 @@
 """FIX clients with certificates: each can only be itself."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """Connections that do not come to the end of their TLS handshake."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """The port of HashiCorp's process bounds its connections, and asks each of them for a certificate."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """What all clients together can take of a node is bounded, and those who take little are still served."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Binary order entry with certificates: who may trade there, and whose sessions are whose."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import shutil

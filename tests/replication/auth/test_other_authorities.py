@@ -1,7 +1,5 @@
 """Certificates from the real openssl: the manual's recipe works, and a refusal names what is wrong with a variation."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

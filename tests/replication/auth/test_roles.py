@@ -3,8 +3,6 @@
 ``test_roles_in_answers.py`` has what the answers contain, and ``test_roles_in_gateways.py`` the routes of the gateways.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace

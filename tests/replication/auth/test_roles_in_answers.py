@@ -1,7 +1,5 @@
 """What a trader reads in the answers of every method that it may call.  A new method needs a row here."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 

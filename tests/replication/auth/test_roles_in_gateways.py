@@ -1,7 +1,5 @@
 """Every route of both gateways: with a grant, and after its revocation.  A new route needs a row here."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """A session belongs to the identity that opened it."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 
 import grpc

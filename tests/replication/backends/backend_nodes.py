@@ -1,7 +1,5 @@
 """Nodes on either backend, in this process and on loopback ports of their own."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Feature levels with real nodes on either backend: the founder's, the operator's, and programs that are too old."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterable, Iterator, Sequence

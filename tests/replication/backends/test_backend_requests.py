@@ -1,7 +1,5 @@
 """The limit for pending requests to the Raft process, and what must not depend on it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

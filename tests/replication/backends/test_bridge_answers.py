@@ -1,7 +1,5 @@
 """What the node's half makes of the bridge's connections and answers, without a Raft process."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 

@@ -1,7 +1,5 @@
 """Real nodes on either backend: ports come before files, and nodes of one cluster do not serve those of another."""
 
-from __future__ import annotations
-
 import json
 import socket
 

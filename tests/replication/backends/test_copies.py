@@ -1,7 +1,5 @@
 """One id, one process: on either backend, a copy of a running node does not start, and a node that has moved does."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

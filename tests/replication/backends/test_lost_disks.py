@@ -1,7 +1,5 @@
 """Real nodes on either backend lose their directories, or start from old copies: no acknowledged entry is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """A handover that the host begins goes to a near voter that can lead, on either backend."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """``cluster status`` on real nodes that a recovery has split, at a level at which both halves keep one identity."""
 
-from __future__ import annotations
-
 import pytest
 from backend_nodes import of_exchange
 from tests.replication.backends.test_lost_disks import Trio

@@ -1,7 +1,5 @@
 """The ticks of a node."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """A node whose clock is far from those of the others stamps no entry, on either backend."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

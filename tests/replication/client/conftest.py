@@ -1,7 +1,5 @@
 """A cluster of real nodes with their real services, on loopback and on one log in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from functools import partial

@@ -1,7 +1,5 @@
 """Operations of administrators, whose nodes are only what they answer."""
 
-from __future__ import annotations
-
 import grpc
 
 from matchengine.replication.client.admin import Admin, operations

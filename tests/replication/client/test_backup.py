@@ -1,7 +1,5 @@
 """Which node a backup comes from; the nodes are only what they say of themselves."""
 
-from __future__ import annotations
-
 from io import BytesIO
 
 import pytest

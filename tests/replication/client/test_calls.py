@@ -1,7 +1,5 @@
 """What the client's calls tell of a failure, and what is left behind when it closes: no task, timer or connection."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import Mock
 

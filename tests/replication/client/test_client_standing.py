@@ -1,7 +1,5 @@
 """What the standing of a cluster says: leader, lag, and states that agree or not."""
 
-from __future__ import annotations
-
 import itertools
 
 import grpc

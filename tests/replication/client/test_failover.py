@@ -1,7 +1,5 @@
 """The way from leader to leader, step by step: what is asked when, and what comes too late to matter."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from itertools import count

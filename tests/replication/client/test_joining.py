@@ -1,7 +1,5 @@
 """Which steps make a node a voter, and how the attempt is given up; the nodes are only what they say of themselves."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Whatever a client waits for, and however long nodes have stalled, it finds a new leader within two seconds."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from unittest.mock import Mock

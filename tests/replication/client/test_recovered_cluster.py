@@ -1,7 +1,5 @@
 """What open and new clients meet after a recovery from a lost majority, on real nodes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from unittest.mock import Mock

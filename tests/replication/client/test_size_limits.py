@@ -1,7 +1,5 @@
 """What is too large for a node is refused at once, with its size and the limit; nothing else suffers."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

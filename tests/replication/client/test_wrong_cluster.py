@@ -1,7 +1,5 @@
 """A client keeps to one cluster, whichever answers at its addresses later."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from unittest.mock import AsyncMock

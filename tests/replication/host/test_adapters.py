@@ -1,7 +1,5 @@
 """The adapters that bring threads and the event loop's clock to the node's logic."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

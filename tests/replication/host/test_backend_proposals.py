@@ -1,7 +1,5 @@
 """Commands in flight on HashiCorp Raft: each ends once, whatever the other half says of it."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.errors import BusyError, EngineError, UnknownOutcomeError

@@ -1,7 +1,5 @@
 """The first node of a new cluster, out of a backup: what it has, and which files, ids and directories are refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.errors import DataDirError, NewerVersionError

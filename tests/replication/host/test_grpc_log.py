@@ -1,7 +1,5 @@
 """What gRPC may put into a node's log."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest
@@ -15,7 +13,7 @@ GRPC = logging.getLogger("grpc._cython.cygrpc")
 def log_as_grpc_does(error: Exception) -> None:
     try:
         raise error
-    except (ExecuteBatchError, ValueError):
+    except ExecuteBatchError, ValueError:
         GRPC.exception("%s raised in core by servicer method [/RaftTransport/AppendEntries]", type(error).__name__)
 
 

@@ -1,7 +1,5 @@
 """Orders do not wait while the state is hashed."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """A node's process uses freed memory again instead of asking the system for new pages."""
 
-from __future__ import annotations
-
 import ctypes
 import subprocess
 import sys

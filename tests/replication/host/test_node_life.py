@@ -1,7 +1,5 @@
 """A node from start to stop, on a loopback port of its own: whatever goes wrong ends with a clear error, not a hang."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

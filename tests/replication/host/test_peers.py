@@ -1,7 +1,5 @@
 """Asking the leader for a read index while leaders change."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

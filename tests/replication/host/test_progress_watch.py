@@ -1,7 +1,5 @@
 """What stands still is measured and logged once; what only rests or moves slowly is not."""
 
-from __future__ import annotations
-
 import logging
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """``peers.json`` in the data directory of a node that starts."""
 
-from __future__ import annotations
-
 import json
 import logging
 

@@ -1,7 +1,5 @@
 """What a node does if its service manager cannot be reached."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

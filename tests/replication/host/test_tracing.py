@@ -1,7 +1,5 @@
 """When a traced entry got where, told from what the node said of itself meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from types import SimpleNamespace

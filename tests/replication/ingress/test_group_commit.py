@@ -1,7 +1,5 @@
 """Commands without a session are proposed in groups, and in their order."""
 
-from __future__ import annotations
-
 from manual_scheduler import ManualScheduler
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.ingress.group_commit import GroupedProposals

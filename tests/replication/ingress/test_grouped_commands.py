@@ -1,7 +1,5 @@
 """Which commands share an entry, in which order they are proposed, and what each of them is told."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from random import Random

@@ -1,7 +1,5 @@
 """Idle time is measured by the leader's clock, from when it first saw a session's last entry."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.replication.ingress.session_expiry import MAX_EXPIRED_AT_ONCE, IdleTracker

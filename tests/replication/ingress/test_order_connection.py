@@ -1,7 +1,5 @@
 """One connection for binary order entry, without a socket: order, bounds, slices and failures."""
 
-from __future__ import annotations
-
 import random
 import struct
 

@@ -1,7 +1,5 @@
 """The frames of binary order entry: what is taken, and what is refused in which words."""
 
-from __future__ import annotations
-
 import struct
 import sys
 

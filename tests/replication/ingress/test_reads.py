@@ -1,7 +1,5 @@
 """A read waits for the leader's index, for its own node to reach it, and for a moment between two commands."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.errors import NotLeaderError

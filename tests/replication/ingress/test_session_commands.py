@@ -1,7 +1,5 @@
 """Commands of a session with a callback: what is refused without an entry, and by whom."""
 
-from __future__ import annotations
-
 import pytest
 
 from manual_scheduler import ManualScheduler

@@ -1,7 +1,5 @@
 """Which sessions a leader finds idle, which entry ends them, and which endings every node reports once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that is behind the log finds out whose a session is, before it lets anybody use it or refuses its owner."""
 
-from __future__ import annotations
-
 import pytest
 from library_nodes import Words
 

@@ -1,7 +1,5 @@
 """Reads of a follower share questions to the leader, but none that was sent before they came."""
 
-from __future__ import annotations
-
 from manual_scheduler import ManualScheduler
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure

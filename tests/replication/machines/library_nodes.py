@@ -1,7 +1,5 @@
 """Clusters of the library's own nodes in this process, on loopback ports."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

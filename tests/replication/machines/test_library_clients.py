@@ -1,7 +1,5 @@
 """What clients say when they are used in the wrong way, and that a mistake costs neither time nor the session."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

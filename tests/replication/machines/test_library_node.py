@@ -1,7 +1,5 @@
 """A node as the library gives it: founding, members, the client beside it, and what a faulty machine does."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

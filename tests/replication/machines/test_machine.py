@@ -1,7 +1,5 @@
 """A typed machine: one method for one command, and the same answer to the same bytes on every node."""
 
-from __future__ import annotations
-
 import math
 import subprocess
 import sys

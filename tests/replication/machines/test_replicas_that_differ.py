@@ -1,7 +1,5 @@
 """A replica that differs from a majority stops, other differences are logged, and equal replicas are left alone."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import suppress

@@ -6,8 +6,6 @@ with a healed network, after which everybody must agree on one more command.
 tests/interop/test_what_we_send.py judges the messages of these runs.  The search for bugs is the simulator's job.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import TypeAlias

@@ -5,8 +5,6 @@ performed.  The network delays, reorders, drops and doubles requests, drops answ
 cut.  After every event the :class:`Invariants` look at all servers.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable, Iterable

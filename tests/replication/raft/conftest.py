@@ -1,7 +1,5 @@
 """Makes the helpers beside these tests importable (pytest imports each test file by itself)."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

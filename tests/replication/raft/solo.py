@@ -1,7 +1,5 @@
 """One core driven by hand, and what it says kept for the tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster import TIMING

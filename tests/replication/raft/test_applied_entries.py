@@ -1,7 +1,5 @@
 """A server never gives up what it has applied, also after a restart, and it stops for nothing else."""
 
-from __future__ import annotations
-
 import pytest
 from solo import MEMBERS, Bench, log
 

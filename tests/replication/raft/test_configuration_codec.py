@@ -1,7 +1,5 @@
 """HashiCorp's bytes for a configuration, and the rules for changing one."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

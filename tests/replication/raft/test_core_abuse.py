@@ -1,7 +1,5 @@
 """What misconfigured, malformed or very slow peers and users must not be able to do to a core."""
 
-from __future__ import annotations
-
 import pytest
 from solo import MEMBERS, Bench
 

@@ -1,7 +1,5 @@
 """Everything in the core is bounded, and the ways in and out keep their promises."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

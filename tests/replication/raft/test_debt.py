@@ -1,7 +1,5 @@
 """A server that starts with an empty disk keeps the promises that it may have made before."""
 
-from __future__ import annotations
-
 import pytest
 from solo import FIRST, MEMBERS, Bench, log
 

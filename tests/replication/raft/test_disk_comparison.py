@@ -1,7 +1,5 @@
 """A leader gives way if its own disk alone is slow.  A tick is 10 units of time, and an election timeout 200."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Second guards and preferences, which no other test covers: each of these rules can be broken without one failing."""
 
-from __future__ import annotations
-
 from solo import MEMBERS, Bench
 
 from matchengine.replication.raft.configuration import encode_configuration

@@ -4,8 +4,6 @@
 diff is then for a reader to judge.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What is put off while small appends follow each other closely, and for how long."""
 
-from __future__ import annotations
-
 from solo import Bench
 
 from matchengine.replication.raft.log import APPLY_ENTRIES

@@ -1,7 +1,5 @@
 """Learners cost a leader little: their answers are no reason to count what the voters have."""
 
-from __future__ import annotations
-
 import pytest
 from solo import Bench
 

@@ -1,7 +1,5 @@
 """The search for the place where two logs agree: every row of its table, and that it always ends."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Servers that announce no id: HashiCorp Raft before 1.3.7 sends only its address, and nothing in TimeoutNow."""
 
-from __future__ import annotations
-
 import pytest
 from solo import Bench
 

@@ -1,7 +1,5 @@
 """Timeouts follow from what heartbeats, votes and writes really take; TIMING has a tick of 1 ms and timeouts of 20."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """One test per rule of section 5 of the Raft paper (section in each docstring), on single cores driven by hand."""
 
-from __future__ import annotations
-
 import pytest
 from solo import MEMBERS, Bench, log
 

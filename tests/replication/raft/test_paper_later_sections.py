@@ -1,7 +1,5 @@
 """One test per rule of sections 6 to 8 of the Raft paper and of the thesis, on single cores driven by hand."""
 
-from __future__ import annotations
-
 import pytest
 from solo import MEMBERS, Bench, log
 

@@ -1,7 +1,5 @@
 """The members that an operator forces: HashiCorp's two formats of the file, and every mistake in them."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The core's parts by themselves: log, progress, quorum, writes, reads, membership."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

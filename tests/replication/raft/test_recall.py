@@ -1,7 +1,5 @@
 """Whose reports a server with an empty disk needs, and what it concludes from them."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import msgspec

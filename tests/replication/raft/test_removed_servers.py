@@ -1,7 +1,5 @@
 """A removed server learns that it was removed."""
 
-from __future__ import annotations
-
 from solo import Bench
 
 from matchengine.replication.raft.messages import AppendEntries, InstallSnapshot

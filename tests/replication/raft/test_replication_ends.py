@@ -1,7 +1,5 @@
 """Replication ends: in every state of a follower, nothing is due after one call of ``replicate``."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """A leader that picks its successor prefers a near voter that is up to date.  A tick is 10 ms."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

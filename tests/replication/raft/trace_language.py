@@ -18,8 +18,6 @@ produce.  Nothing happens unless a command says so:
 ``status NODE``         one line about the server
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The outline of a node's applied history, and the file that keeps it."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import msgspec

@@ -1,7 +1,5 @@
 """Which time is the cluster's."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

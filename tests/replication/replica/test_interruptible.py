@@ -1,7 +1,5 @@
 """A command that is executed in steps: what waits for it, what does not, and that the result is the same."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Members forced upon the survivors of a lost quorum, over the simulated world."""
 
-from __future__ import annotations
-
 import pytest
 from world import Ledger, World
 

@@ -1,7 +1,5 @@
 """The node's logic over a simulated disk, network, worker and clock."""
 
-from __future__ import annotations
-
 import itertools
 from unittest.mock import Mock
 

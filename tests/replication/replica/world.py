@@ -3,8 +3,6 @@
 One unit of time is one tick of the FAST profile (10 ms).  Everything random comes from the seed.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """RaftAdmin, Peer and Cluster over loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

@@ -1,7 +1,5 @@
 """The Backup call: the state at one entry, one backup at a time, and no memory held for a client that does not read."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """The messages of a command stream travel in bundles, if both ends take them."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from random import Random

@@ -1,7 +1,5 @@
 """From library level 2 on, small commands of many clients share an entry, whichever way they come."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """Feature levels at the services: what a node announces, how levels are raised, who joins, and what is refused."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 

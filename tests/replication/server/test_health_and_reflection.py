@@ -1,7 +1,5 @@
 """The standard services: who is healthy when, and what a node says it serves."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

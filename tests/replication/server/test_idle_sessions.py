@@ -1,7 +1,5 @@
 """A node ends idle sessions while it leads, and logs which sessions ended and why."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -1,7 +1,5 @@
 """Sessions and Machine over loopback: opaque commands of any state machine."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 

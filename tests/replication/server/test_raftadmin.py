@@ -1,7 +1,5 @@
 """The ``raftadmin`` command against served nodes, and what it says when it is used wrongly."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

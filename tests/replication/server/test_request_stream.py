@@ -1,7 +1,5 @@
 """Requests of one client share the memory that its calls may take."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The Sessions service from library level 1 on, and what it refuses without an entry in the log."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import grpc

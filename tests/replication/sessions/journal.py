@@ -1,7 +1,5 @@
 """A machine to put sessions around, and a log of envelopes for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from matchengine.replication.contracts.levels import Levels

@@ -1,7 +1,5 @@
 """To which level a cluster may be raised, and who is in the way."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.errors import RefusedError

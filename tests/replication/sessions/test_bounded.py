@@ -1,7 +1,5 @@
 """Library level 1: ids by the leader, bounds by name and in bytes, expiry without stamps, and reasons for every end."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 

@@ -1,7 +1,5 @@
 """Library level 3: a compressed command takes effect as the same command would without compression."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Library level 2: the commands of several sessions in one entry take effect as if each had an entry of its own."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """Answers in chunks: cut anywhere, held without a copy, the same bytes on every replica."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

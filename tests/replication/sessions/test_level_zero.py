@@ -3,8 +3,6 @@
 The digests were made by the machine of commit 2d6f9aa, the last one without levels, over the logs of this file.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from random import Random

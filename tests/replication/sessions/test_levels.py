@@ -1,7 +1,5 @@
 """Feature levels: raised through the log, part of the state, and passed to the machine with every command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 import pytest

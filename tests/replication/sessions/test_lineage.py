@@ -1,7 +1,5 @@
 """The identity that a forced membership gets, and how a snapshot keeps the earlier ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.replication.contracts.levels import SUCCESSION, Levels

@@ -1,7 +1,5 @@
 """Client sessions: exactly once despite retries, losses, reordering, snapshots and expiry."""
 
-from __future__ import annotations
-
 import struct
 
 import msgspec

@@ -1,7 +1,5 @@
 """What the storage tests share: entries, and stores of every kind behind one door."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeAlias

@@ -1,7 +1,5 @@
 """Mistakes in the stores, one at a time: each is a patch of the production code, for tests alone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeAlias

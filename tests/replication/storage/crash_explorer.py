@@ -1,7 +1,5 @@
 """Drives workloads into crashes, opens what is left with the production code, and judges what it says."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress

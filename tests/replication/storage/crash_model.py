@@ -1,7 +1,5 @@
 """What the stores must hold, without a disk: the state after each step, and what a crash within a step may leave."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import takewhile
 

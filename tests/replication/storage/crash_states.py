@@ -11,8 +11,6 @@ A disk keeps what was synced.  Of the rest it keeps what it likes:
 Unfinished files (``*.tmp``) and the lock have their oldest or their newest content only: nobody reads them.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """What a workload did to its files: a simulated file system that writes down every call that changes something."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TypeAlias
 

@@ -1,7 +1,5 @@
 """Small lives of a node's files, step by step: what the crash tests interrupt at every call."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A log by itself, as the tests of its files open it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

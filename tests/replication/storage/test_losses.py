@@ -3,8 +3,6 @@
 Every file of it times every damage, and every set of files that are gone together.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The median of the syncs follows time, and not their number."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.replication.storage.recent_syncs import RecentSyncs

@@ -1,7 +1,5 @@
 """A recovery from a lost quorum on disk: power may fail at any moment, and no slip of the pen changes anything."""
 
-from __future__ import annotations
-
 import random
 from itertools import count
 from pathlib import Path

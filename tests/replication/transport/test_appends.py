@@ -1,7 +1,5 @@
 """The stream of requests to one peer, on a clock that the test turns."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

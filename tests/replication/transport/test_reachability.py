@@ -1,7 +1,5 @@
 """What the log says of a peer that does not answer."""
 
-from __future__ import annotations
-
 import logging
 
 import msgspec

@@ -1,7 +1,5 @@
 """A channel that fails is made anew, under stubs that exist already; one that works is kept."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import AsyncMock, Mock
 

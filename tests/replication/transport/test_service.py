@@ -1,7 +1,5 @@
 """The service as a foreign peer sees it, message by message."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

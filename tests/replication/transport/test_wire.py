@@ -1,7 +1,5 @@
 """The bytes of every message, and what is refused before the core sees it."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

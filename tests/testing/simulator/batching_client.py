@@ -137,7 +137,7 @@ class BatchingClient(SimulatedClient):
         call = CommandCall(ticket.command, timeout_s)
         try:
             payload = await self._commands.add(call)
-        except (TimeoutError, SessionExpiredError, SessionClosedError):
+        except TimeoutError, SessionExpiredError, SessionClosedError:
             return
         finally:
             if not call.is_sent:

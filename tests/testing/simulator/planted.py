@@ -1,7 +1,5 @@
 """Bugs, each planted as a small patch of the product: the simulator has to catch each for its own reason."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Bugs in how a node that has lost its disk finds out what it owes, and in how it keeps to that."""
 
-from __future__ import annotations
-
 from planting import F, Planted, edited, like, long_logs, replaced, steady
 
 from matchengine.replication.raft import voting

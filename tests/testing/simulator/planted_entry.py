@@ -1,7 +1,5 @@
 """Subtle bugs of binary order entry, at both ends of its connections."""
 
-from __future__ import annotations
-
 from planting import F, Planted, edited, like, steady
 
 from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames

@@ -3,8 +3,6 @@
 All nodes have the bug, and so has the machine that they are compared with, so no comparison of states can find it.
 """
 
-from __future__ import annotations
-
 from planted_money import funded
 from planting import Planted, edited, like
 

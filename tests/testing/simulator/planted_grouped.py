@@ -1,7 +1,5 @@
 """Bugs in entries that carry the commands of several sessions, and in the choice of commands that share one."""
 
-from __future__ import annotations
-
 from planting import F, Planted, around, edited, like, nothing, replaced, steady
 from plants import execute_again_at_once
 

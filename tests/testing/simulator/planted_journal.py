@@ -1,7 +1,5 @@
 """Bugs in the journal: in what a snapshot waits for, in its files, and in the repair of missing ranges."""
 
-from __future__ import annotations
-
 from planting import LAGGING, LOSING, F, Planted, edited, like, nothing, replaced, steady, steady_short
 
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS

@@ -3,8 +3,6 @@
 Where one was reported for another implementation, ``known`` says where.
 """
 
-from __future__ import annotations
-
 from planting import (
     ELECTIONS,
     LAGGING,

@@ -1,7 +1,5 @@
 """Bugs that show only on long links with a limited rate."""
 
-from __future__ import annotations
-
 from planting import F, Planted, like, long_logs, replaced
 
 from matchengine.replication.raft.settings import FAST, RaftConfig

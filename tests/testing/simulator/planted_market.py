@@ -1,7 +1,5 @@
 """Bugs in what the operator of the exchange does: grants of accounts, and instruments that are changed or delisted."""
 
-from __future__ import annotations
-
 from planting import F, Planted, edited, like, steady
 
 from matchengine.exchange.grants import Grants

@@ -1,7 +1,5 @@
 """Subtle bugs of a node around its core: its machine, its files, its sessions, and the clients of these."""
 
-from __future__ import annotations
-
 from planting import (
     ELECTIONS,
     F,

@@ -1,7 +1,5 @@
 """Subtle bugs of the core: each is a slip of one line."""
 
-from __future__ import annotations
-
 from planting import (
     F,
     Planted,

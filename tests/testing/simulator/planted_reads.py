@@ -1,7 +1,5 @@
 """Bugs in reads that share messages: in their confirmation, their grants, and the way of their results."""
 
-from __future__ import annotations
-
 from planting import ELECTIONS, F, Planted, around, edited, like, never, replaced, several, steady
 from plants import join_round
 

@@ -1,7 +1,5 @@
 """Bugs in the batches of gateways: in the keys, the deadlines and the grants of their requests."""
 
-from __future__ import annotations
-
 from planting import LAGGING, Planted, edited, like, short_logs, steady
 
 from matchengine.exchange import batch_parts

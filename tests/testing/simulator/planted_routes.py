@@ -1,7 +1,5 @@
 """Bugs in a client's way from node to node: in the choice of a node, in giving up, and in believing a gap."""
 
-from __future__ import annotations
-
 from planting import F, Planted, edited, like
 
 from matchengine.replication.client.reads.route import ReadRoute as Route

@@ -1,7 +1,5 @@
 """Bugs in the store, in watches and in timers, which only the store's workload reaches."""
 
-from __future__ import annotations
-
 from planting import ELECTIONS, READING, F, Planted, always, crowded, edited, nothing, replaced, steady
 
 from matchengine.replication.ingress import linearizable_read

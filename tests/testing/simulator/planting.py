@@ -1,7 +1,5 @@
 """How bugs are planted in the product, and on which simulated clusters they are looked for."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import textwrap

@@ -1,7 +1,5 @@
 """The small patches of the product that plant known bugs in it; ``planted_known.py`` has the table of them."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Iterator
 from itertools import count

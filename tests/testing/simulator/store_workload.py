@@ -3,8 +3,6 @@
 The simulator compares nodes with one more ``Store``, which would share the store's mistakes.  These rules do not.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -1,7 +1,5 @@
 """Members lose their disks and keep their ids, and nothing that was acknowledged is lost."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import nullcontext
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What the simulator reports about many seeds."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.cli.simulate import simulate

@@ -1,7 +1,5 @@
 """Members change while one of them is damaged, as long as a majority of good disks is left, whatever comes of it."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """What is told of a run that fails: its seed, how to repeat it, the smallest schedule, the trace in columns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import msgspec

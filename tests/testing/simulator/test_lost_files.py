@@ -1,7 +1,5 @@
 """Nodes lose a part of their files: they refuse them, or have all that they had acknowledged."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

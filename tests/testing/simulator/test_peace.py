@@ -1,7 +1,5 @@
 """When the faults are over, nothing goes wrong any more: what was armed and has not struck does not strike."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.testing.simulator import Fault, Plan, run, simulation

@@ -1,7 +1,5 @@
 """Every planted bug is caught for its own reason, and no other failure passes for it."""
 
-from __future__ import annotations
-
 import pytest
 from planted import PLANTED, check_caught
 from planting import Planted, around, edited, nothing

@@ -1,7 +1,5 @@
 """A simulation keeps the product's log to itself, and leaves it as it was."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

@@ -4,8 +4,6 @@ Raft requests do not name their receiver.  A member that missed the replacement 
 as that of the old one, so nodes ignore an answer from another id than the one that they asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Every rule holds, and the same seed is the same run."""
 
-from __future__ import annotations
-
 import gc
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Simulated clients behave as the real ones do."""
 
-from __future__ import annotations
-
 from collections import Counter
 from unittest.mock import Mock
 

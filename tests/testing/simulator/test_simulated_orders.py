@@ -1,7 +1,5 @@
 """The workload of simulated clusters has everything that the exchange can do, and its feeds are followed."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

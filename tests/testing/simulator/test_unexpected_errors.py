@@ -1,7 +1,5 @@
 """An error that no rule has foreseen, in the product or in a user's state machine."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Nodes start on the files of an older program, and are interrupted as they upgrade them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

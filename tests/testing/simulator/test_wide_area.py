@@ -1,7 +1,5 @@
 """Long links with a limited rate: what they do to calls, and that a cluster advances on them."""
 
-from __future__ import annotations
-
 import pytest
 from planted import plain
 from planting import around, with_habits

@@ -1,7 +1,5 @@
 """``matchengine node`` with one rule broken: ``python faulty_node.py BUG node --id ...``."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ It prints a report.  RULE is one that the nodes break (``faulty_node.py``), or n
 is a whole one on either engine, and goes on until both exporters and their targets have been killed.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """What a run takes for a leak, and which faults it can be asked for."""
 
-from __future__ import annotations
-
 import os
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """What becomes of calls while accounts are revoked is judged by their times."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 

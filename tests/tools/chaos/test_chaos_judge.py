@@ -1,7 +1,5 @@
 """What subscribers have seen has to fit the calls."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

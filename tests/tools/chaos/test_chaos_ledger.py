@@ -1,7 +1,5 @@
 """Conservation: right sums pass, and every way of losing or doubling something is named."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

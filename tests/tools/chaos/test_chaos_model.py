@@ -1,7 +1,5 @@
 """The model of a book does what the engine does, and the calls mean to both the same."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from random import Random

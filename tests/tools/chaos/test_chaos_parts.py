@@ -1,7 +1,5 @@
 """The parts of a chaos run that need no process: schedule, relay, requirements and command line."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """Chaos on real processes: everything holds, broken rules are found out, and nothing is left behind."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

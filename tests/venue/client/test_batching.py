@@ -1,7 +1,5 @@
 """Concurrent callers of one exchange client share log entries, and each gets its own reports or its own error."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from itertools import product

@@ -1,7 +1,5 @@
 """The streams of feeds, without a node."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Feeds: equal on every node, without a gap or a repetition, and what they tell leads to the book."""
 
-from __future__ import annotations
-
 import gc
 import random
 from collections import Counter

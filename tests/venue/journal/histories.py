@@ -1,7 +1,5 @@
 """What an exchange makes of random commands, as batches of the journal, and journals that have them."""
 
-from __future__ import annotations
-
 import random
 from functools import cache
 from pathlib import Path

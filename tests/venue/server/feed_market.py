@@ -1,7 +1,5 @@
 """Nodes whose exchange can be followed, and what tests do with them."""
 
-from __future__ import annotations
-
 import asyncio
 
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION

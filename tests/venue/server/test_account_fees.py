@@ -1,7 +1,5 @@
 """An account's own fee rates, through the service and the client."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from decimal import Decimal
 

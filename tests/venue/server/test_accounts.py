@@ -1,7 +1,5 @@
 """Limits and positions of accounts as typed messages, through the client."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

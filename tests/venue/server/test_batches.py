@@ -1,7 +1,5 @@
 """What keeps bad batches and definitions out of the log, without a server."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.exchange.layout import (

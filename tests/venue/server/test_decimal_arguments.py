@@ -1,7 +1,5 @@
 """Clients take a Decimal or an int wherever they take a decimal string."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from decimal import Decimal, localcontext
 

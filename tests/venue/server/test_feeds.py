@@ -1,7 +1,5 @@
 """Feeds over loopback, with the real exchange and the real client."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import aclosing

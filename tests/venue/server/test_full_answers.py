@@ -1,7 +1,5 @@
 """Full reports in answers: from the leader's journal, or else from the client's adapter."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

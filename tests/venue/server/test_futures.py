@@ -1,7 +1,5 @@
 """Futures through the client, the services and the feeds of one node."""
 
-from __future__ import annotations
-
 from contextlib import aclosing, asynccontextmanager
 
 import pytest

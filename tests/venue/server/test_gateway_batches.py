@@ -1,7 +1,5 @@
 """Batches that gateways pack themselves: they get the answers that the commands would get, whatever is listed when."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Sessions between gateways and their clients, over the service: who may use them, and what a request is."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

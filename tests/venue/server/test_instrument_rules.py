@@ -1,7 +1,5 @@
 """Phases, auctions and limits as typed messages, through the client."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 

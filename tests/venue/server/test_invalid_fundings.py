@@ -1,7 +1,5 @@
 """With ``consume_invalid``, an invalid funding is refused like any other: once and for ever, and it blocks nothing."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from decimal import Decimal
 from functools import partial

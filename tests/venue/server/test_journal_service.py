@@ -1,7 +1,5 @@
 """The Journal service over loopback, and feeds that read from the disk."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import aclosing, asynccontextmanager

@@ -1,7 +1,5 @@
 """A node says when the cluster's level keeps it on the reference book."""
 
-from __future__ import annotations
-
 import pytest
 
 from matchengine.errors import NotLeaderError

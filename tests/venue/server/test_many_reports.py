@@ -1,7 +1,5 @@
 """Reports of accounts for those who trade: through one stream for many accounts, and with time enough."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import aclosing, asynccontextmanager

@@ -1,7 +1,5 @@
 """MarketData over loopback, with the real exchange behind it."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Assets, funding, fees and busts as clients meet them at a node."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing, asynccontextmanager
 

@@ -1,7 +1,5 @@
 """OrderEntry over loopback, with the real exchange behind it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """The Python client over binary order entry, against one node in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import asynccontextmanager

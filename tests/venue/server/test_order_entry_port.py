@@ -1,7 +1,5 @@
 """Binary order entry over loopback TCP, with the real exchange behind it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

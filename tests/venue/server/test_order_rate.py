@@ -1,7 +1,5 @@
 """One client's orders in a second are limited, whichever way and in however many sessions they come."""
 
-from __future__ import annotations
-
 import grpc
 import msgspec
 import pytest

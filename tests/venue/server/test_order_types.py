@@ -1,7 +1,5 @@
 """The order types of machine level 1 as typed messages, through the client."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from types import SimpleNamespace

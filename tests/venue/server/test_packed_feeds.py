@@ -1,7 +1,5 @@
 """Packed trades and reports tell exactly what typed ones do."""
 
-from __future__ import annotations
-
 import random
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """What nodes remember of trades, and of orders that have ended."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 

@@ -1,7 +1,5 @@
 """Large answers over loopback: in slices for those who take slices, in one response or a clear error for others."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from types import SimpleNamespace

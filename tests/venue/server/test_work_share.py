@@ -1,7 +1,5 @@
 """Subscribers of a busy node wait, and those of an idle one do not."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from types import SimpleNamespace

@@ -5,8 +5,6 @@ The spot balances and the futures wallet count together.  A contract counts like
 which gives the same equity as realized plus unrealized profit.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  What the venue has withheld or refused comes first.  A cras
 longer run is advised only if nothing else explains why the bot has sent no order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 A year has half a million candles, so their columns are small whole numbers: steps of time, and distances in ticks.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

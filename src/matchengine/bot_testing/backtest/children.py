@@ -1,7 +1,5 @@
 """Tells whether the child processes of a bot can still run, so that the market's time waits for them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from contextlib import suppress
@@ -50,7 +48,7 @@ def _is_console_host(process: psutil.Process) -> bool:
     """Windows runs a process's console as its child.  That child never ends, and does none of the bot's work."""
     try:
         command = process.cmdline()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False
     return bool(command) and command[0].lower().endswith(r"\conhost.exe")
 

@@ -1,7 +1,5 @@
 """Starts a backtest's bot behind the fence, where there is one, and tells what the bot has tried to reach."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Executor

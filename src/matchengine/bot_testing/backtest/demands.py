@@ -1,7 +1,5 @@
 """What a bot has asked of the market's data, noted request by request, because the venue's log keeps only the last."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from enum import Enum, auto

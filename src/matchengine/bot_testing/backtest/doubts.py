@@ -4,8 +4,6 @@ Rules of this file.  A doubt appears only where this run has met it: a warning o
 a count, and a remedy.  A doubt that has a size in money appears only if that size matters to the result.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict, deque

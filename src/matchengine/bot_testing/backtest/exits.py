@@ -4,8 +4,6 @@ Rules of this file.  Futures have no OCO, so a stop and a target belong together
 same side of one position.  Two orders that both fill in full are independent, and their sequence changes nothing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The statistics of a backtest.  docs/guides/real-history.md defines each of them."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The pairs that files of candles are named after."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a backtest was given, so that its report can be told from another, and the run repeated."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from decimal import Decimal

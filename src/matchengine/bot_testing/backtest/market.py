@@ -1,7 +1,5 @@
 """The venue of a backtest, from a venue file or from the names of files of candles."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  A request's path and headers are never kept, because they c
 invented: the bot gets no message from anybody, and any request but a message or a login fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 import email.policy
 import json
@@ -161,7 +159,7 @@ async def _fields_of(request: web.BaseRequest) -> dict[str, Any]:
 def _decoded(text: str) -> object:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

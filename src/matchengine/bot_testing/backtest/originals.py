@@ -5,8 +5,6 @@ copies also wait in a temporary directory, from which the run's own is filled an
 removed only once each copy has been stored.  A copy of an earlier run that the bot has changed goes back too.
 """
 
-from __future__ import annotations
-
 import filecmp
 import json
 import os

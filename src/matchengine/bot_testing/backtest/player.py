@@ -1,7 +1,5 @@
 """The backtest's side of :mod:`inside.link`: moves the market as far as the bot's clock has come."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

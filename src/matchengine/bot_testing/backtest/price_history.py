@@ -4,8 +4,6 @@ Rules of this file.  A market that follows files has their prices, so that no fi
 another market of a venue file has the prices of its own trades.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The report of a backtest in words: for the terminal, and as the rows and tables that the page shows too."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal

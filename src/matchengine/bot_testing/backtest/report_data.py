@@ -1,7 +1,5 @@
 """The report of a backtest for programs: as JSON, and as CSV files of the fills and of the closed trades."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The files that a backtest leaves in its directory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 Rules of this file.  The bot's texts are escaped, and the browser executes only the one script whose hash the page has.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -4,8 +4,6 @@ Rules of this file.  Equity is valued at the close of every candle, and at the e
 Binance's eight decimals.  Only the curves for the charts leave out candles.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, time, timedelta

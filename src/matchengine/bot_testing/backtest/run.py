@@ -4,8 +4,6 @@ Rules of this file.  The results are collected before the bot learns of the end,
 bot that cannot be followed, or that could not reach Binance, has no results.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -3,8 +3,6 @@
 Rules of this file.  The user has written options and no venue file, so each value is checked here, in their terms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

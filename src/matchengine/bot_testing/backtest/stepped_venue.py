@@ -1,7 +1,5 @@
 """The test venue of a backtest, in which nothing that a bot sees depends on real time."""
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterator, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  Whether a time has an update depends only on the prices up 
 low of a candle would tell the bot that the price rises next, so the extremes are those reached so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The two forms of a backtest's times: datetimes in UTC, and milliseconds since 1970."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Final
 

@@ -6,8 +6,6 @@ A spot position is one of an asset, whichever market has bought it, so an order 
 All values are in the currency of the report.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

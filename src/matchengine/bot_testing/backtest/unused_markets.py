@@ -4,8 +4,6 @@ A resting market trades each candle at once, and has no book.  It wakes before t
 subscription that could show it, and then has the same price as if it had never rested.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

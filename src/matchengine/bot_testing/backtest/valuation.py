@@ -1,7 +1,5 @@
 """The value of an account's holdings in one currency, as prices and holdings change."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from decimal import Decimal

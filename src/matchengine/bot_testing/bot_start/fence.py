@@ -3,8 +3,6 @@
 The guard sees only what goes through Python's sockets.  The fence sees the system calls, whoever makes them.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import subprocess

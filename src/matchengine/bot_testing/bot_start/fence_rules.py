@@ -1,7 +1,5 @@
 """What may pass the fence: this computer apart from its proxies, databases, name servers, and the allowed hosts."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Collection, Iterable, Mapping

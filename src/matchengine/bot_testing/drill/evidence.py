@@ -5,8 +5,6 @@ What a response lists is taken from its content.  What it leaves out counts only
 Each time is infinite if the bot was never sent such news.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

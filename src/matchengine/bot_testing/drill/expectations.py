@@ -1,7 +1,5 @@
 """What the owner of a bot expects of it, and whether the journal bears that out.  No IO, no clock."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from decimal import Decimal

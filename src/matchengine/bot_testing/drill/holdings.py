@@ -4,8 +4,6 @@ Rules of this file.  A bot may sell what it has bought, or only the whole lots t
 leaves a position.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from decimal import Decimal

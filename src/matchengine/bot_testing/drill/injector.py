@@ -1,7 +1,5 @@
 """Injects the faults of a schedule, one after another, each when the bot is there to meet it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

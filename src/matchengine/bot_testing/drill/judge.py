@@ -5,8 +5,6 @@ suspicion at most.  A bot passes only if its owner has accepted every suspicion,
 seen.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from matchengine.bot_testing.drill.evidence import Evidence

@@ -1,7 +1,5 @@
 """What a drill does at the exchange itself: the faults that need an operator, and reading the journal."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection

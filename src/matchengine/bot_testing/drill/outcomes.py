@@ -4,8 +4,6 @@ Rules of this file.  What the bot learns only in its cleanup comes too late.  An
 the drill has stopped before its time for a recovery was over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import inf
 from typing import Final, NamedTuple

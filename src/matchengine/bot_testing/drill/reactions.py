@@ -1,7 +1,5 @@
 """What a bot has to do after a fault.  The injector waits for it, and the judge names what is missing.  No IO."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from itertools import pairwise, takewhile

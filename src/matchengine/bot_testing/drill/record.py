@@ -1,7 +1,5 @@
 """What the judge of a drill knows.  Times are in seconds since the epoch."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from decimal import Decimal

@@ -5,8 +5,6 @@ sends such orders at that pace anyway and keeps track of them.  Once the bot was
 unless its client id or the position proves that the bot took it for the first one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal

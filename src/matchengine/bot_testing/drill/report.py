@@ -1,7 +1,5 @@
 """The result of a drill, for programs and for people.  Times are in seconds since the epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Final

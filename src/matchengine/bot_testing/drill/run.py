@@ -1,7 +1,5 @@
 """A whole drill: a market in a temporary directory, the proxy, the bot, the faults, and the report."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Which faults a drill injects, in which order and how hard.  The seed alone decides."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Iterable
 from typing import Final

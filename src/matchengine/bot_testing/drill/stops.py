@@ -1,7 +1,5 @@
 """For how long a bot's holdings were without stop orders while it could have placed them.  No IO, no clock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from math import inf

@@ -1,7 +1,5 @@
 """The kinds of mistakes and of verdicts.  The command line needs them without the packages of the web gateway."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

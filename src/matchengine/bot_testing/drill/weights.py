@@ -1,7 +1,5 @@
 """Whether a bot keeps to Binance's limit of request weight, whatever the limit of the drill's market.  No IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from http import HTTPStatus
 from itertools import accumulate, groupby

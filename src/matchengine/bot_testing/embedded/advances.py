@@ -4,8 +4,6 @@ Rules of this file.  An advance is never cancelled halfway through a turn of a f
 earlier goal, and ends like any other advance.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future

@@ -1,7 +1,5 @@
 """The operator's routes of a test venue: one for each control and each view, with the parameters of its method."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -4,8 +4,6 @@ Rules of this file.  The clock stands while a control acts, so no flow or other 
 returns when its effects are visible on every route.
 """
 
-from __future__ import annotations
-
 import inspect
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The records that the views of a test venue return.  ``testing.records`` offers them to users."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Final, Literal, Self, TypeAlias

@@ -3,8 +3,6 @@
 Rules of this file.  No key, secret or signature is kept.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence

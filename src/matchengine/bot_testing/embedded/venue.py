@@ -3,8 +3,6 @@
 Rules of this file.  Nothing of the process changes: no signal, logger or setting of the interpreter.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import socket

@@ -1,7 +1,5 @@
 """What a test can see of an account.  ``testing.Venue``, routes and commands are fronts of this file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final, TypeVar

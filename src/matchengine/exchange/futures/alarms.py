@@ -1,7 +1,5 @@
 """Finds who has to be looked at when a price moves, without a scan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from heapq import heapify, heappop, heappush
 from typing import Final, NamedTuple

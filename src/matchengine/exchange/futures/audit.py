@@ -5,8 +5,6 @@ wallets are added up from fills and events.  It knows no rates, so it accepts th
 isolated margin, and checks where that money goes.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

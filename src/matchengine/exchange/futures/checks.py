@@ -6,8 +6,6 @@ The house lists the attributes and conditions that it accepts, so a new one is r
 knows its meaning.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

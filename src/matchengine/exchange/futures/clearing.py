@@ -5,8 +5,6 @@ orders are always those of the books.  While a piece is followed, the house writ
 books have already numbered the rest of the piece.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 from itertools import chain
 from typing import Final

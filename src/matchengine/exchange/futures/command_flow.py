@@ -4,8 +4,6 @@ Rules of this file.  A command for the house is executed by itself, and is settl
 sees its fills.  The commands in between go to the books together.  So the result does not depend on the batching.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import Final
 

@@ -5,8 +5,6 @@ in the last of :func:`~matchengine.exchange.decimals.mark_decimals`.  The highes
 most MAX_NOTIONAL, so the sums of all accounts fit the 128 bits that reports and snapshots have for them.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Funding: what longs and shorts pay each other at fixed times."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from operator import attrgetter
 

@@ -4,8 +4,6 @@ While any contract is listed, the engine gives every batch to the house instead 
 orders.  A batch that cannot concern a contract goes straight to the books, and Python takes no step for its commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final

@@ -1,7 +1,5 @@
 """Orders of one side by price, with sums up to any price that need no scan."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Rules of this file.  The books keep the limits, but know neither positions nor c
 is checked when it is placed, and not again.  An order that closes at once passes every limit that this file checks.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.exchange.books import Books

@@ -5,8 +5,6 @@ liquidation.  Alarms are in no snapshot, and differ from node to node.  That is 
 late, and because examining an account that has crossed neither line changes nothing but its alarms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

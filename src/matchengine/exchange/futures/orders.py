@@ -1,7 +1,5 @@
 """The life of orders in contracts: entering, amending, cancelling, triggering, and cutting reduce-only orders."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 
 from msgspec.structs import replace

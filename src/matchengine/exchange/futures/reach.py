@@ -1,7 +1,5 @@
 """How far into the book an incoming order may trade, from the level FAIR_CONTRACTS on."""
 
-from __future__ import annotations
-
 from matchengine.exchange.books import Clearance
 from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.full_reports import SELF_TRADE_BITS

@@ -1,7 +1,5 @@
 """Report: collects what the books report for the pieces of a batch, and writes the house's own reports."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

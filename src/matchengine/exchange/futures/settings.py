@@ -1,7 +1,5 @@
 """What an account does without an order: leverage, margin type, position mode, isolated margin and transfers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -18,8 +18,6 @@
 Every number is an i128, and bytes follow their count.  All else follows from this and from the books.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from itertools import chain

@@ -9,8 +9,6 @@ This holds only while the mark is pinned: otherwise a fill moves the mark to its
 of ``liquidation.py``: they ring early and never late, and looking at an account that can pay changes nothing else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What the stages of the clearing house work on, and what queries read."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from heapq import merge

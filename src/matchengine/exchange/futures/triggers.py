@@ -1,7 +1,5 @@
 """When a conditional order triggers.  All prices in this file are marks, also the last price."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import Final
 

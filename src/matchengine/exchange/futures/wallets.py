@@ -4,8 +4,6 @@ Rules of this file.  Prices are in ticks, quantities in lots, and amounts in the
 A quantity, a cost and a notional are below 0 for a short position.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

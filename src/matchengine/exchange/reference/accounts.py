@@ -4,8 +4,6 @@ Pre-trade checks need an account's exposure without a scan of its orders, so the
 fill and end.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -4,8 +4,6 @@ A call auction leaves the book crossed, and all its trades must take place at on
 cumulative demand and supply curves, and compares the candidate prices by the four rules of :func:`auction_result`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator

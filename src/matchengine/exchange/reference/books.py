@@ -4,8 +4,6 @@ The engine must be able to run on either the kernel or the reference book, so bo
 This module maps that contract onto the reference book's state and stages.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Generator, Iterator
 from itertools import chain, islice

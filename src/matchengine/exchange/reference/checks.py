@@ -4,8 +4,6 @@ A command may break several rules, but only the first is reported.  The order of
 replicated behaviour.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Final
 

@@ -4,8 +4,6 @@ Every replica must produce the same reports from the same batch, so the order of
 expiries, timers and phase changes that are due, then each command in turn, followed by the orders that it triggers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator
 
 from msgspec.structs import replace

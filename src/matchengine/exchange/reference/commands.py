@@ -4,8 +4,6 @@ An order's attributes and conditions do not fit into its command record, so they
 before it.  Decoding joins them, and drops the fields that the feature level does not know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Matching continues while a snapshot is written, so the state is copied first and
 :mod:`matchengine.exchange.snapshot` defines the format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from operator import attrgetter

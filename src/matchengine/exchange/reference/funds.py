@@ -9,8 +9,6 @@ order's total fee is its exact fee rounded up once, not once per fill, unless a 
 fills below that level.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

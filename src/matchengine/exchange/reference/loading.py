@@ -5,8 +5,6 @@ validates most sections.  Client ids, orders, and whether an instrument's fee ra
 are loaded here, and a failed check raises ValueError.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Generator, Iterable, Iterator
 from itertools import starmap

@@ -6,8 +6,6 @@ funds, its maximum notional, a collar, a price band, self-trade prevention or th
 no maker is left.  Its remainder then rests or is cancelled.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Generator, Iterable, Iterator
 from operator import attrgetter

@@ -4,8 +4,6 @@ Matching needs the next order in priority without a search.  Each side therefore
 displayed orders, stops and hidden orders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 from typing import Final, TypeAlias

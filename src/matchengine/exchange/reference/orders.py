@@ -4,8 +4,6 @@ Bids rank from high to low and asks from low to high.  So that one kind of queue
 key, which is negated for bids: the lowest key always comes first.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Generator, Iterable, Iterator
 from typing import Final

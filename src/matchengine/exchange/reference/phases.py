@@ -4,8 +4,6 @@ Orders that are collected outside continuous trading may cross, and some orders 
 only.  A phase change may therefore have to uncross the book, expire orders, and admit the orders for the close.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from itertools import chain, takewhile
 from typing import Final

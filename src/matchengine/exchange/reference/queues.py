@@ -3,8 +3,6 @@
 Matching needs the first item quickly, and a cancellation must remove any item without a scan.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import OrderedDict
 from collections.abc import Collection, Iterator

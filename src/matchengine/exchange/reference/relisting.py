@@ -4,8 +4,6 @@ Prices and quantities are stored as whole ticks and lots, so they change their m
 therefore replaces the old one, and takes over its rules, positions and statistics in the new units.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from matchengine.exchange.bounds import RULE_UNITS

@@ -4,8 +4,6 @@ The sender gets execution reports in the response.  If the batch is recorded, fu
 balances, and book updates feed the market data.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -4,8 +4,6 @@ Each rule is one integer, except the tick table.  This module derives from the r
 which prices and quantities an order may have.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.exchange.layout import MAX_INSTRUMENTS

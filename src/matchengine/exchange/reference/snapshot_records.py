@@ -4,8 +4,6 @@ These classes name the packed fields, so that writing and loading agree on their
 the order in which they are packed.  The layouts of lower levels lack the last fields, which therefore have defaults.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

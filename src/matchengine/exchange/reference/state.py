@@ -4,8 +4,6 @@ An open order appears in several indexes, and reserves quantity and funds.  Orde
 so that all of these stay in step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from matchengine.exchange.books import Clearance

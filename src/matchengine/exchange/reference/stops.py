@@ -5,8 +5,6 @@ module records what each price did to the stops; :mod:`.triggers` triggers them 
 mark is the high or low watermark that its stop price trails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from matchengine.exchange.reference.order_book import OrderBook

@@ -4,8 +4,6 @@ The engine identifies an order by a number, but reports must echo the ClOrdID th
 numbers back to their texts, and evicts old entries to bound its size.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
 

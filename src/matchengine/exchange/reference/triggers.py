@@ -4,8 +4,6 @@ Any command can move prices, which may trigger stops or make hidden orders cross
 so this module runs the cascade to its end, one order at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from matchengine.exchange import levels

@@ -1,7 +1,5 @@
 """One connection to the acceptor: its first message, a Logon, decides to which client it belongs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

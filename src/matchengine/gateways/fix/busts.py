@@ -4,8 +4,6 @@ Rules of this file.  A bust leaves the order as it is, so the report repeats the
 the bust.  That comes from the journal, so every gateway says the same, also when it sends old reports.
 """
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from typing import Final
 

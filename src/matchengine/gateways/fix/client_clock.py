@@ -5,8 +5,6 @@ the best guess of the difference between the clocks.  A larger lag is a delay, u
 answer cannot be sent before its question.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.gateways.fix.codec import Message

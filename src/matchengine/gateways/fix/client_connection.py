@@ -1,7 +1,5 @@
 """What a client of the gateway does with its connection."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import Final

@@ -6,8 +6,6 @@ claimed length, because a wrong length says nothing about where the next message
 than one message of the largest size.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeAlias
@@ -157,7 +155,7 @@ def parse(begin: str, body: str) -> Message | None:
                 while len(value) < length:
                     value += "\x01" + next(parts)
             fields.append((tag, value))
-    except (ValueError, StopIteration):
+    except ValueError, StopIteration:
         return None
     kind = fields.pop(0)
     return Message(begin, kind[1], dict(fields), fields) if kind[0] == 35 else None

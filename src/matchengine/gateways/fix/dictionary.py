@@ -5,8 +5,6 @@ user of a client.  What the exchange does not offer is refused by the applicatio
 first field on; what is missing comes last.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, TypeAlias
@@ -67,7 +65,7 @@ class Format:
         try:
             if self.parse is not None:
                 self.parse(value)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return self._reason
         return None
 

@@ -4,8 +4,6 @@ Rules of this file.  The log counts rejected requests too, and keeps no rejectio
 because the client may have used it before or since.  So a report has to agree with the request's terms.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import aclosing
 from decimal import Decimal

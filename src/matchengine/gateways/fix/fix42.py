@@ -4,8 +4,6 @@ Rules of this file.  A client's library rejects a message with a field or a valu
 application never sees it.  So such a value becomes the nearest one of 4.2, or its field is left out.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.gateways.fix.codec import Message, pack

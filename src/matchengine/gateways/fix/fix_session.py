@@ -9,8 +9,6 @@ has begun also asks for messages that were processed there, because their answer
 lets a message pass in silence: one that cannot be executed safely is answered without that.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Final

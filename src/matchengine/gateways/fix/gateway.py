@@ -6,8 +6,6 @@ out together.  A silent session means that nothing has happened: when the feed o
 for _TIMEOUT_S, all clients are logged out, and the gateway does not listen until the cluster answers again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

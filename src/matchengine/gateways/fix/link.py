@@ -1,7 +1,5 @@
 """One TCP connection of a client."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -3,8 +3,6 @@
 Rules of this file.  No text repeats a password, or says whether it was the name or the password that was wrong.
 """
 
-from __future__ import annotations
-
 from hmac import compare_digest
 
 from matchengine.errors import RefusedError

@@ -4,8 +4,6 @@ Rules of this file.  The next change of a book is sent when the client has read 
 fewer and larger changes.  Market data is never sent again: a client that has missed some subscribes again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Translates books, the figures of a day and the status of an instrument to the fields of FIX messages."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from decimal import Decimal, localcontext
 from math import inf

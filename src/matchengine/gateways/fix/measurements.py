@@ -1,7 +1,5 @@
 """Counts the messages of FIX clients for the metrics.  It works by rounds, so an executed order costs nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

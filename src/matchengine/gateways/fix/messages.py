@@ -1,7 +1,5 @@
 """The messages that the gateway understands, with the fields that it reads and the values that FIX 4.4 gives them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

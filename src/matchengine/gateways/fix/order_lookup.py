@@ -4,8 +4,6 @@ Rules of this file.  An order is unknown only if a node has said so: a failed re
 unique only among open orders, so neither a rejection nor an order in another market hides an order.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar

@@ -4,8 +4,6 @@ Rules of this file.  A replacement changes only quantity, price, stop price and 
 request names has to be the order's.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final, TypeAlias
 

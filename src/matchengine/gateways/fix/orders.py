@@ -5,8 +5,6 @@ ignored.  Functions raise ValueError for what the exchange cannot do, with a tex
 left to the exchange, which names the first broken rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from decimal import Decimal
 from itertools import filterfalse

@@ -5,8 +5,6 @@ sender calls a possible repetition is new only if its market does not know its C
 may be beyond the retention.  Nothing is sent or executed here, so the reads for many messages can share round trips.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ around it.  So the first report of a request is held until the exchange has answ
 sent.  The exchange executes requests in their order, so equal reports go to their requests in that order.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Iterator

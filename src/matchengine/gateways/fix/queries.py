@@ -5,8 +5,6 @@ answers at once, because a client may leave only so much unread.  For the same r
 refusal.  To wait for it would hold up its orders, so any further trades follow beside those, as the client reads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing

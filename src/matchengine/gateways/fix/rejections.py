@@ -5,8 +5,6 @@ first rejection that does need a read makes it for the later ones too.  No order
 the retention.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from matchengine.errors import GapError

@@ -5,8 +5,6 @@ told if no node keeps some.  The tracker has the open orders as the client has h
 made of it contradicts no report.  The client hears nothing of futures, which its account may trade elsewhere.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -3,8 +3,6 @@
 Rules of this file.  What a message says about an order comes from one full report, so every gateway says the same.
 """
 
-from __future__ import annotations
-
 import uuid
 from typing import Final, NamedTuple, TypeAlias
 

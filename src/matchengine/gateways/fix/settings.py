@@ -1,7 +1,5 @@
 """The settings of one client's FIX session, and its daily or weekly schedule by the clocks of a time zone."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The TOML file in which an operator defines FIX sessions: a table ``[sessions.COMP_ID]`` for each client."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable, Mapping

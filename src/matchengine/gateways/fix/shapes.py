@@ -5,8 +5,6 @@ a whole message, in a quarter of the time that it takes to look at each field.  
 accepts.  Everything else is read field by field, so a shape never decides what is wrong with a message.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final
@@ -69,7 +67,7 @@ class _Shape:
         try:
             for tag, parse_value in self._parsed:
                 parse_value(values[tag])
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return None
         message = Message(begin, self._kind, values)
         message.is_correct = True

@@ -1,7 +1,5 @@
 """UTCTimestamp (``20261219-21:55:48.123``), LocalMktDate (``20261219``) and nanoseconds since the epoch."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Final

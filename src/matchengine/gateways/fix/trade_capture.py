@@ -1,7 +1,5 @@
 """The answers to a TradeCaptureReportRequest, from the journal and a page at a time."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
 from typing import Final

@@ -6,8 +6,6 @@ the messages, or refuses both because another gateway has the session now.  Orde
 for each other, so none is overtaken by an older one.  They do not wait for answers, which may take much longer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

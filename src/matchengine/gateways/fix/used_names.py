@@ -6,8 +6,6 @@ Rules of this file.  A ClOrdID is unused only if every report from before that t
 doubt, none is, and the caller asks a node about each.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from typing import Final

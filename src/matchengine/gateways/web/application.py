@@ -1,7 +1,5 @@
 """The addresses that the gateway answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
@@ -170,7 +168,7 @@ async def _body_of(request: web.BaseRequest) -> str:
             async with asyncio.timeout(_BODY_TIMEOUT_S):
                 while len(body) <= MAX_BODY_BYTES and not content.at_eof():
                     body += await content.readany()
-    except (OSError, web.RequestPayloadError):
+    except OSError, web.RequestPayloadError:
         raise ApiError(-1000, f"The body of the request has not come within {_BODY_TIMEOUT_S:g} s.", 408) from None
     if len(body) > MAX_BODY_BYTES:
         detail = f"the body has more than {MAX_BODY_BYTES} bytes"

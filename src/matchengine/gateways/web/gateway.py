@@ -1,7 +1,5 @@
 """Joins the parts of the gateway, and keeps them to one cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 A request gives up before its client has asked the nodes for the reason, and an idle gateway has no requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging
@@ -76,5 +74,5 @@ class OutageWatch:
     async def _can_pass_orders(self) -> bool:
         try:
             return not await asyncio.wait_for(self._gateway.why_not_ready(), READY_TIMEOUT_S)
-        except (TimeoutError, MatchEngineError):
+        except TimeoutError, MatchEngineError:
             return False

@@ -1,7 +1,5 @@
 """Runs the gateway as the main task of a process, or beside another one."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

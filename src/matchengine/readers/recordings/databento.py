@@ -8,8 +8,6 @@ Rules of this file:
   back until the end of the first event after which it no longer does.  Its fills until then are not trades.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The rows of Databento's order-by-order CSV files (the schema ``mbo``), and the events that they form."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ A recording is a 16-byte header and 40-byte records.  A modify cancels and re-in
 place in the queue, and the quantity of the modify is what remains open.
 """
 
-from __future__ import annotations
-
 from array import array
 from pathlib import Path
 from struct import Struct

@@ -4,8 +4,6 @@ A rearranged day has ``commands``, ``trades`` (the real fills) and ``book`` (the
 Prices are in 1/10000 dollar.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from array import array

@@ -12,8 +12,6 @@ Rules of this file:
 * A side of the book is compared with the exchange only where the known orders agree with it.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections.abc import Sequence

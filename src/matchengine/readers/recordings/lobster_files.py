@@ -3,8 +3,6 @@
 A message is an event of a resting order.  The same row of the other file has the book after it.  There are no headers.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

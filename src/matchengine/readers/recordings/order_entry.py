@@ -4,8 +4,6 @@ A feed does not have the incoming order of an execution.  Rule of this file: exe
 order if they follow price-time priority among the known orders, and otherwise reductions and cancels.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Sequence
 from typing import Final, NamedTuple, TypeAlias

@@ -1,7 +1,5 @@
 """Order flow in a CSV file, with one command in each row."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from functools import partial

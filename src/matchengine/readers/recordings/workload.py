@@ -4,8 +4,6 @@ All commands are for one account and one instrument.  The client order id is the
 valid.  The largest 64-bit id wraps to 0, and commands that name it are rejected.
 """
 
-from __future__ import annotations
-
 from array import array
 from typing import Final, Literal
 

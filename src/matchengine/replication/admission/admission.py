@@ -3,8 +3,6 @@
 They apply to the gRPC port.  The port for binary orders shares only the limit on sessions and the node's memory limits.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 

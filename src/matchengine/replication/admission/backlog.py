@@ -5,8 +5,6 @@ would carry only a few commands, however many callers wait. gRPC does not expose
 empty, each call begins within a few iterations of the previous one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

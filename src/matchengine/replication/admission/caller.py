@@ -1,7 +1,5 @@
 """Context variables that identify the current caller, so that the code serving a call need not pass it along."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Final
 

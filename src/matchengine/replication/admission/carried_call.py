@@ -1,7 +1,5 @@
 """A unary call that is multiplexed on a stream, but passes through the guard and its handler like any other call."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple, NoReturn
 

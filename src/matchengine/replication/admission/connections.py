@@ -7,8 +7,6 @@ Rules of this file.  No connection is closed while both limits hold.  A connecti
 call with a node's certificate.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -4,8 +4,6 @@ gRPC lets a server end calls, but not close a connection.  So the connection sta
 instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeAlias

@@ -5,8 +5,6 @@ because gRPC does not give interceptors the caller's certificate.  Only a node w
 the methods meant only for nodes, and for local reads from its own event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable

@@ -5,8 +5,6 @@ thread, because one client's idle streams could exhaust a pool.  The call counts
 thread has ended.  A plain function that wraps an ``async`` one with ``functools.wraps`` counts as ``async``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect

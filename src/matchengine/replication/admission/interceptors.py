@@ -4,8 +4,6 @@ Rules of this file.  An interceptor reaches only the method for which the call w
 ``.proto`` file declares it: a coroutine for a single response, and an asynchronous generator for a stream.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack

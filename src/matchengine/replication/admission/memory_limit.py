@@ -8,8 +8,6 @@ the state.  The threshold for disconnecting clients is then raised above the cur
 Some connections of the gRPC port cannot be found or are spared; see ``connections.py``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging
@@ -40,7 +38,7 @@ def resident_bytes() -> int:
     """Resident memory of this process; 0 if the system cannot report it, as when no file descriptor is free."""
     try:
         return psutil.Process().memory_info().rss
-    except (OSError, psutil.Error):
+    except OSError, psutil.Error:
         return 0
 
 

@@ -5,8 +5,6 @@ call whose connection closes ends with UNAVAILABLE instead.  So a stopping node 
 connections.  A refusal would not do: the caller would repeat its call, which might arrive just as gRPC stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -9,8 +9,6 @@ delay is too long.  :class:`ClientRate` applies the algorithm to counts, and :cl
 The quotas for bytes are in :mod:`.request_memory`, so that pure modules can import them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

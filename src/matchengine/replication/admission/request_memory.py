@@ -17,8 +17,6 @@ For each request, call these methods of :class:`RequestMemory`, always with the 
 A buffer that needs only the node's limit uses just ``hold`` and ``release``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

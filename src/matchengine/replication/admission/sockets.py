@@ -1,7 +1,5 @@
 """Finds the sockets that gRPC has accepted by scanning the process's file descriptors; gRPC does not expose them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -3,8 +3,6 @@
 Of the library, only this file needs the package ``cryptography``.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import secrets
 from collections.abc import Sequence

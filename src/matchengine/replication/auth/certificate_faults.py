@@ -1,7 +1,5 @@
 """What can be wrong with a certificate that its authority has signed, such as one from openssl or cert-manager."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """TLS for connections that do not use gRPC: the same directories, the same certificates."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Mapping
 from functools import lru_cache

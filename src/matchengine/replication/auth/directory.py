@@ -4,8 +4,6 @@ The files are read again when they have changed.  They arrive one after the othe
 used, and the last good files stay in force.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -3,8 +3,6 @@
 TLS checks a certificate only when a connection begins.  The ports check it again while the connection is open.
 """
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ asyncio tells a server of a connection when its handshake is complete.  One that
 nowhere, and keep its file descriptor for a minute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ssl

@@ -1,7 +1,5 @@
 """Whom a certificate is for: a role and a name, written as a SPIFFE URI."""
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum
 from typing import Final

@@ -4,8 +4,6 @@ Rules of this file. A method that is not in the table needs an administrator, so
 most, not open to all.  Only a user's own service can name another role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any, Final, TypeAlias
 

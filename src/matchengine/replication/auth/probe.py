@@ -1,7 +1,5 @@
 """Finds out why a connection with TLS fails: gRPC tells a client only that there is none."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

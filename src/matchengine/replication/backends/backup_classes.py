@@ -1,7 +1,5 @@
 """Reads the state in a backup with those classes of a :class:`matchengine.Machine` that keep its meaning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from typing import Any

@@ -1,7 +1,5 @@
 """Founds a new cluster with the state in a backup: writes the data directory of its first node."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Creates the backend of a node or opens its files, and reserves the ports that the node needs with it."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Protocol

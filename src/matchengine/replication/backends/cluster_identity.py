@@ -1,7 +1,5 @@
 """The identity of a cluster: a random number that no other cluster has, not even one restored from its backup."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets

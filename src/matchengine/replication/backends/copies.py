@@ -8,8 +8,6 @@ answers under its id is a process with another directory.  Silence is no evidenc
 start.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

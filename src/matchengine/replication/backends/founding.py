@@ -5,8 +5,6 @@ may name members of a cluster that runs already.  If it founded a cluster then, 
 part of the first.  So it asks the other founders before.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping

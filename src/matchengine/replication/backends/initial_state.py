@@ -8,8 +8,6 @@ Rules of this file.  A machine that starts in its initial state is not restored.
 still starts, with a warning, because it may well keep its state in memory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator

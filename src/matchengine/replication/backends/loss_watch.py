@@ -5,8 +5,6 @@ no lock, so that it delays no write.  It may therefore take a change by the node
 reported or repaired until a second search, with writes locked out, has found a loss too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

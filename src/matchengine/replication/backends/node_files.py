@@ -1,7 +1,5 @@
 """What founding, restore and recovery need of a backend's files, while its Raft does not run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Recovery from a lost quorum, at the start of a node that has a ``peers.json`` in its data directory."""
 
-from __future__ import annotations
-
 import logging
 
 from matchengine.errors import StorageError

@@ -1,7 +1,5 @@
 """What a node logs when no snapshot can hold its machine's state, and when one can again."""
 
-from __future__ import annotations
-
 import logging
 
 from matchengine.replication.raft.types import ServerId

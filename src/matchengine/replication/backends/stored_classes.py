@@ -9,8 +9,6 @@ it, so a program that is refused leaves no trace.  The same holds for one that t
 confirmed a version, it keeps no other from starting.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ wait.  Calls are sent in their order, except that a call which can no longer be 
 call has a task or a timer of its own, which would cost more than a small command.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence

@@ -8,8 +8,6 @@ each forked child can use it.
 
 # ruff: noqa: SLF001 - a client may use the thread of another one
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -4,8 +4,6 @@
 simulator on its own network.  Each ``done`` is called once, after the call has returned, or never if it is cancelled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 

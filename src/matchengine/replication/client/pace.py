@@ -5,8 +5,6 @@ up.  A call is refused only after two slow measurements in a row, and never beca
 IO and no clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Final

@@ -9,8 +9,6 @@ Errors mean the same on both backends.  After NotLeaderError, BusyError, Refused
 not executed and never will be.  After UnknownOutcomeError it may still take effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from typing import Any, Final, Protocol, TypeAlias, TypeVar

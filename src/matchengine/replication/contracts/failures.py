@@ -1,7 +1,5 @@
 """Why a call failed, as the trailing metadata of a gRPC call tells a client what the status code alone does not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import Final

@@ -4,8 +4,6 @@ Rules of this file.  No entry waits for those files, because the log replays wha
 snapshot, behind which the log is cut, is not written before they are durable up to its index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TypeAlias
 

@@ -4,8 +4,6 @@ Rules of this file.  Every call of the machine begins with the values that the p
 on whatever thread it runs.  Each call gets a copy: a change that outlived the call would be state that no snapshot has.
 """
 
-from __future__ import annotations
-
 import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import Context, copy_context

@@ -1,7 +1,5 @@
 """The limits of a stream of reads, which both of its ends know; see ``proto/matchengine/v1/reads.proto``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 #: The most reads in one message of a client, and its largest size.

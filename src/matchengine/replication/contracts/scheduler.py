@@ -1,7 +1,5 @@
 """The timers with which batches wait for company, on an event loop or in the simulator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 

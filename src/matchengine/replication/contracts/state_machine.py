@@ -3,8 +3,6 @@
 :class:`matchengine.Machine` implements it with one method for one command.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from typing import Final, Protocol, runtime_checkable
@@ -221,7 +219,7 @@ def answers_of(machine: StateMachine, entries: Sequence[Entry]) -> Sequence[byte
     """
     try:
         answers = machine.apply(entries)
-    except (MachineError, NewerVersionError):
+    except MachineError, NewerVersionError:
         raise
     except Exception as error:
         raise apply_error(machine, entries, error) from error

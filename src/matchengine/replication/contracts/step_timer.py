@@ -4,8 +4,6 @@ Rules of this file.  The time decides only when a command is executed, never whe
 result.  A command that has begun is not interrupted, and each step executes at least one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Final

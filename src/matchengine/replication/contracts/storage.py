@@ -4,8 +4,6 @@ Every failure to write or sync is final: the caller stops the node and never ret
 kernel may have dropped the dirty pages of a failed ``fsync`` (Rebello et al., ATC 2020).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, Protocol
 

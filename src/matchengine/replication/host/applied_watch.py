@@ -8,8 +8,6 @@ entries, and a second leader of the same term.  So this module also compares the
 history; see :mod:`~replica.applied_terms`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine

@@ -5,8 +5,6 @@ that a new leader need not wait.  While a leader's clock is unconfirmed, its pro
 clock is confirmed or another node leads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

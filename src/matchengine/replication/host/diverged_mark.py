@@ -4,8 +4,6 @@ Without this file, a service manager would restart the node, which would serve i
 comparison.  If the node restarts from a snapshot, comparisons may not find the difference again for a long time.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

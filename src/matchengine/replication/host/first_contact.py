@@ -5,8 +5,6 @@ snapshots until the comparison has ended.  Members that are already serving deci
 define what the data means.  If no member is serving yet, as among founders, a majority of the voters decides.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

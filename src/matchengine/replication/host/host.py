@@ -1,7 +1,5 @@
 """The host of a group: its ports, its certificate, its background tasks, and the order of start and stop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -17,8 +17,6 @@ above its share count separately, so that only its own flood of cancels can use 
 Each kept answer is charged only once, even if a retry of a request in flight puts its key into two reservations.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Mapping

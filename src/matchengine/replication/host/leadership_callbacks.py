@@ -1,7 +1,5 @@
 """Calls the callbacks for changes of leadership, and runs the ``async`` ones as tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -5,8 +5,6 @@ the name server may have died with the leader.  So each member sends a small cal
 Any response will do: HashiCorp's own nodes refuse the call, and that keeps a connection in use as well.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -6,8 +6,6 @@ has a reason to call a new founder before it adds a member.  So its backend refu
 module checks whether a caller's cluster already lists the node as a member.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

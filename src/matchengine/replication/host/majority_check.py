@@ -4,8 +4,6 @@ A new configuration takes effect at once.  If a majority of its voters is not ru
 no node can undo the change.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import Final

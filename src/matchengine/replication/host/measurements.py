@@ -3,8 +3,6 @@
 An entry holds a client's batch or many small commands, so the cost per order is negligible.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ data would not reveal that a value has a different meaning there.  Below library
 that it lacks some commands.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, NamedTuple
 
 import msgspec
@@ -63,7 +61,7 @@ def _classes_of(machine: StateMachine) -> _Classes | None:
 def _decoded(announced: bytes) -> _Classes | None:
     try:
         return msgspec.json.decode(announced, type=prepared(_Classes))
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    except ValueError, RecursionError, msgspec.MsgspecError:
         return None
 
 

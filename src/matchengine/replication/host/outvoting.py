@@ -5,8 +5,6 @@ If agreement at one point were enough, a machine that draws random numbers could
 different point, and the whole cluster would stop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import combinations
 from typing import NamedTuple, TypeAlias

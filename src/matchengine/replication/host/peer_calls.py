@@ -3,8 +3,6 @@
 A plain HashiCorp Raft leader has no Peer service, so its read index comes from a barrier over RaftAdmin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Mapping

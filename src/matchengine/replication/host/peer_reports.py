@@ -1,7 +1,5 @@
 """Asks a peer for its term, its last entry and its configuration, with a call that HashiCorp's nodes answer too."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re
@@ -71,7 +69,7 @@ def report_in(stats: Mapping[str, str]) -> PeerReport | None:
         last_entry = Position(int(stats["last_log_term"]), int(stats["last_log_index"]))
         snapshot = Position(int(stats["last_snapshot_term"]), int(stats["last_snapshot_index"]))
         latest = _configuration_in(stats["latest_configuration"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return CANNOT_TELL
     previous = _configuration_in(stats.get(PREVIOUS_KEY, ""))
     # HashiCorp Raft's last entry may be older than its snapshot.

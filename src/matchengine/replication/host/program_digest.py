@@ -4,8 +4,6 @@ It covers only what determines how states and results are encoded.  The more it 
 replica would be mistaken for a different version.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Final
 

@@ -3,8 +3,6 @@
 It only reads the backend's status once a second, so it works on both backends and adds no cost per entry.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

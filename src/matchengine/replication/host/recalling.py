@@ -1,7 +1,5 @@
 """Asks the other members for the reports of :mod:`~raft.recall`, for as long as this node has a debt."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

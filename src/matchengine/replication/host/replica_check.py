@@ -10,8 +10,6 @@ Only voters that run the same version and have answered in the same round count 
 still running after the node stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

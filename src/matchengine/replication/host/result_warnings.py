@@ -1,7 +1,5 @@
 """Warns if a result type of a ``Machine`` contains a class that msgspec cannot encode."""
 
-from __future__ import annotations
-
 import logging
 
 from matchengine.replication.contracts.state_machine import StateMachine

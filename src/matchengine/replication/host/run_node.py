@@ -4,8 +4,6 @@ Rules of this file.  All changes that a node makes to its interpreter or process
 in a user's program, and started without :func:`run_node`, changes nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

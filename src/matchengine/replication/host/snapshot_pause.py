@@ -1,7 +1,5 @@
 """Predicts for how long the next snapshot will pause a node."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

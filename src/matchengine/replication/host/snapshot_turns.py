@@ -9,8 +9,6 @@ wait has a timeout, after which the snapshot is taken anyway: only latency depen
 with the round trips that its step needs, so that a distant voter does not look like a slow one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math
@@ -227,7 +225,7 @@ class SnapshotTurns:
     async def _snapshot(self) -> None:
         try:
             await self._node.snapshot()
-        except (NothingNewError, StoppedError, UnstorableStateError):
+        except NothingNewError, StoppedError, UnstorableStateError:
             pass  # the backend logs an unstorable state
         except MatchEngineError as error:
             logger.warning("the snapshot failed: %(error)s", {"error": error})
@@ -241,6 +239,6 @@ class SnapshotTurns:
         try:
             async with asyncio.timeout(catch_up_timeout_s(self._node)):
                 await self._node.read_index()
-        except (TimeoutError, MatchEngineError):
+        except TimeoutError, MatchEngineError:
             return False
         return True

@@ -6,8 +6,6 @@ Rules of this file.  A trial stores nothing, and never stops the node.  Commands
 for good once the state is no longer small, or their time budget is used up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

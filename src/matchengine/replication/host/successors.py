@@ -4,8 +4,6 @@ Only a voter itself knows whether its clock is right and whether it is about to 
 Raft does not tell how far its followers are.  So the leader asks, on both backends, and serves its clients meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection

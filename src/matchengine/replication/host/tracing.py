@@ -3,8 +3,6 @@
 It polls the node's status instead of instrumenting the write path, so that other entries pay nothing for tracing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 The log does not record that the commands arrived together, so batches need no feature level of their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """What the ingress needs from the node behind it, from a stream's transport, and from the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from typing import Any, Protocol, TypeVar
 

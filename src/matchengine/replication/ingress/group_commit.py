@@ -7,8 +7,6 @@ calls that are already queued at the node.  The wait for the group in flight end
 group was sent.  Commands are proposed in the order in which they arrived.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeAlias

@@ -9,8 +9,6 @@ commands fails with that error, just as if it had been sent alone.  Memory is bo
 commands waits, and the backend limits the bytes in flight.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeAlias

@@ -6,8 +6,6 @@ are in flight, the next one waits for them, but only until ``MAX_WAIT_S`` after 
 ``MAX_QUESTIONS`` are in flight.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -8,8 +8,6 @@ Rules of this file.  A read that begins after a command's deadline waits for the
 that proposed the command has to do this: a later leader serves no read until all older entries are committed or lost.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -5,8 +5,6 @@ Reading stops while too many requests are unanswered, and writing stops while th
 failure is reported after all earlier answers and ends the connection; later requests are not read.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple, Protocol

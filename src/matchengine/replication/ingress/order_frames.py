@@ -4,8 +4,6 @@ A frame is ``u32 length of what follows | u8 type | fields``, with all numbers l
 to 127, and nodes send the higher ones.  This module treats the batch in ORDERS and the answer in REPORTS as opaque.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from struct import Struct
 from typing import Final, TypeAlias

@@ -4,8 +4,6 @@ Rules of this file.  Each query sees a readable state that is no older than the 
 its outcome, and a query that fails changes the outcome of no other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ Rules of this file.  Every read that has begun gets exactly one result, which ne
 holds a bounded number of reads and bytes, even if its client never reads the results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, Generic, Protocol, TypeVar

@@ -1,7 +1,5 @@
 """The errors with which a node refuses a request, in addition to the backend's errors."""
 
-from __future__ import annotations
-
 from matchengine.errors import MatchEngineError
 
 

@@ -6,8 +6,6 @@ removes the mark, which makes it a different key.  It cannot refuse the key inst
 look marked.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import Final
 

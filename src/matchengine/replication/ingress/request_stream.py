@@ -6,8 +6,6 @@ been proposed.  But the failed request leaves a gap before their sequences, so t
 client that retries in order loses nothing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final, Generic, TypeVar

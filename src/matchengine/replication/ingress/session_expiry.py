@@ -4,8 +4,6 @@ The leader finds idle sessions by its own clock.  Its entry lists each of them w
 session that has been used in the meantime stays open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

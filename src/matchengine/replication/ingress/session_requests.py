@@ -9,8 +9,6 @@ With certificates, a session belongs to the identity that opened it, and its nam
 callers, the session does not exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, Protocol
 

@@ -4,8 +4,6 @@ The work for a slice depends on its own size and not on the answer's, so a node 
 chunks of an answer are joined only when one response has to hold all of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 

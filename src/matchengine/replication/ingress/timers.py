@@ -4,8 +4,6 @@ Rule of this file: the commands go through the log in an ordinary session, so re
 new leader needs nothing but the machine's state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import count
 from typing import Final

@@ -5,8 +5,6 @@ got from another node.  Later results come from this node's replica, which may l
 confirms with the leader that it is up to date.  Nothing is queued: a slow watcher gets only the newest result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple, NoReturn
 

@@ -1,7 +1,5 @@
 """What a class attribute held at a moment at which no command had changed it."""
 
-from __future__ import annotations
-
 from collections import OrderedDict, defaultdict, deque
 from contextlib import suppress
 from copy import copy, deepcopy

@@ -7,8 +7,6 @@ must not pay for a large table, so only its identity and length are compared the
 A difference that nobody was seen to make fails the snapshot too.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections import defaultdict

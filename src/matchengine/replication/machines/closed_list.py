@@ -5,8 +5,6 @@ attributes to its built-in base, so that base decides.  An unlisted object is ne
 ``__post_init__`` makes it again, with the same :func:`recipe_of`.
 """
 
-from __future__ import annotations
-
 import copyreg
 import gc
 from collections import OrderedDict, defaultdict

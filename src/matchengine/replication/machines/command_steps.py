@@ -1,7 +1,5 @@
 """Executes the commands of a ``Machine`` one by one, and compares its class attributes only once for each step."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from matchengine.errors import MachineError, NewerVersionError
@@ -25,7 +23,7 @@ class CommandSteps:
             self._is_in_step = True
         try:
             return self._codec.answer_command(self._machine, entry)
-        except (MachineError, NewerVersionError):
+        except MachineError, NewerVersionError:
             raise
         except Exception as error:
             raise apply_error(self._machine, (entry,), error) from error

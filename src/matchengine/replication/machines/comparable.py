@@ -4,8 +4,6 @@ With ``omit_defaults``, msgspec leaves a field out only if its value is the very
 from a snapshot is another object, so a restarted node writes ``"currency":"EUR"`` where the others write nothing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any, Final

@@ -4,8 +4,6 @@ A snapshot restores a copy of such a constant.  That is right for ``DEFAULT_LIMI
 ``task is REMOVED``.  Both may be strings or records, so only the program's comparisons tell them apart.
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 import sys

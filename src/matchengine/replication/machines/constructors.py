@@ -6,8 +6,6 @@ Rule of this file: machines keep msgspec's metaclass, because one of ours would 
 comes with a further base, and both are gone when the class statement ends.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -6,8 +6,6 @@ else is a tool, such as a logger, a metric, a lock or a function, and what happe
 Rule of this file: what a read leaves behind is no data, such as a cached property or a default in a ``defaultdict``.
 """
 
-from __future__ import annotations
-
 import builtins
 import dis
 import inspect

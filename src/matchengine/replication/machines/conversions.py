@@ -4,8 +4,6 @@ Rule of this file: after a conversion, no value has the old type.  A repair that
 dropped or rewritten.  Where that would lose data, the conversion is refused, and needs a migration.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Those are a machine's start values, which a node uses if it replays the whole lo
 the default of a field that earlier data lacks.  If one changes, the state depends on when a node took its snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -37,7 +35,7 @@ def _json_of(factory: Callable[[], object]) -> str:
     try:
         data = result_json(factory())
         again = result_json(factory())
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         return ""
     return data.decode() if data == again and len(data) <= _MAX_BYTES else ""
 

@@ -5,8 +5,6 @@ of its log again, and nodes take their snapshots at different entries.  So a val
 a difference, however wide that type is.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, product
@@ -281,7 +279,7 @@ def is_same_default(classes: list[Class], field: Field, default: str) -> bool:
     """Whether the JSON ``default`` of an earlier version means the default of ``field``, a field in ``classes``."""
     try:
         return _is_same(classes, field.type, msgspec.json.decode(default), msgspec.json.decode(field.default))
-    except (ValueError, RecursionError, msgspec.MsgspecError):  # a damaged description
+    except ValueError, RecursionError, msgspec.MsgspecError:  # a damaged description
         return False
 
 

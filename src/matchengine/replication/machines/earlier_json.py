@@ -1,7 +1,5 @@
 """A command's JSON as earlier releases of a program may have written it, before fields with defaults were added."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import reduce

@@ -1,7 +1,5 @@
 """The fields of the classes that msgspec encodes: structs, dataclasses and attrs classes."""
 
-from __future__ import annotations
-
 import dataclasses
 from functools import cache, cached_property
 from typing import Any

@@ -4,8 +4,6 @@ Rule of this file: a read costs the same in a state of any size.  So containers 
 defaultdicts; :class:`matchengine.testing.CheckedMachine` finds a query that changes those.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar

@@ -12,8 +12,6 @@ on, whatever a node cannot read was written for other classes, and the node stop
 bytes, and the node can only warn.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence

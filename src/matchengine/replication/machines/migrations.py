@@ -1,7 +1,5 @@
 """Reads a command or a state that the present classes have written, or earlier ones for which there is a migration."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from itertools import combinations
@@ -60,7 +58,7 @@ class Form:
             pass  # __post_init__ may put anything into a field
         try:
             plain = msgspec.json.decode(data)
-        except (ValueError, msgspec.MsgspecError):  # a number or a text that only a skipped field or a Decimal can hold
+        except ValueError, msgspec.MsgspecError:  # a number or a text that only a skipped field or a Decimal can hold
             return ()
         return list(unknown_fields(self.description, self.description.type, plain, "value"))
 

@@ -4,8 +4,6 @@ Rule of this file: nodes compare these bytes with those of other versions, so a 
 for a value.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 from copy import copy

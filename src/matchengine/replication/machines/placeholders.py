@@ -5,8 +5,6 @@ a subclass.  Each gets a placeholder, which a repair then replaces.  The stored 
 version without repairs refuses it instead of restoring a wrong value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import repeat

@@ -6,8 +6,6 @@ A step of a path is the stored name of a field, the name of another attribute, o
 Rule of this file: snapshots store paths, so a path leads to the same place in every process and every version.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable
 from copy import copy

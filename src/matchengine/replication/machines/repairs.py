@@ -8,8 +8,6 @@ Rules of this file.  A repair names a class that the program has loaded already;
 that contradicts its annotation gets no repair, because ``classes.json`` would then misdescribe the stored data.
 """
 
-from __future__ import annotations
-
 import math
 import reprlib
 import sys

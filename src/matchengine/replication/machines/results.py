@@ -1,7 +1,5 @@
 """Finds the classes in a declared result type that msgspec cannot encode."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple, get_origin

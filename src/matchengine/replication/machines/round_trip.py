@@ -9,8 +9,6 @@ Commands wait for the comparison, so it takes no step in Python for a value that
 as the prices of all orders, in loops that run in C.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections import defaultdict
@@ -453,5 +451,5 @@ def _fixed_offset(zone: tzinfo | None) -> timedelta | None:
     """Only a zone with a fixed offset has an offset without a date."""
     try:
         return None if zone is None else zone.utcoffset(None)
-    except (AttributeError, TypeError):  # a program's own zone may count on a date
+    except AttributeError, TypeError:  # a program's own zone may count on a date
         return None

@@ -4,8 +4,6 @@ The classes of this file are the format of ``classes.json`` (docs/specifications
 only for messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import Enum, Flag
 from functools import reduce
@@ -194,7 +192,7 @@ def _field(field: info.Field, shapes: Shapes, omits_defaults: bool) -> Field:
     default = factory() if factory in (list, dict, set) else field.default
     try:
         text = msgspec.json.encode(default).decode()
-    except (TypeError, ValueError):  # there is none, or it cannot be stored
+    except TypeError, ValueError:  # there is none, or it cannot be stored
         text = ""
     is_unset = default is factory is msgspec.NODEFAULT  # msgspec.UNSET, or an optional key of a typed dict
     return Field(field.encode_name, shapes, field.required, text, not field.required and (omits_defaults or is_unset))

@@ -1,7 +1,5 @@
 """Tells how large a state is, in a time that does not depend on its size."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import islice
 from typing import Any, Final, TypeAlias

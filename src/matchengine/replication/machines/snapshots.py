@@ -4,8 +4,6 @@ Rules of this file.  A snapshot replaces the log from which a corrected program 
 back and compared before it is used.  A state that needs no repair is written as every release can read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from contextvars import ContextVar
@@ -202,7 +200,7 @@ def take_state(machine: Any, restored: Any, caches: Sequence[Path]) -> None:
 def _read_back(machine: object, form: Form, data: bytes) -> object:
     try:
         return form.decoder.decode(data)
-    except (msgspec.MsgspecError, TypeError):
+    except msgspec.MsgspecError, TypeError:
         try:
             return read_with_placeholders(form, data).value
         except ValueError as error:

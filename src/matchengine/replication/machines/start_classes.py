@@ -6,8 +6,6 @@ new version's ``defaultdict``.  The same holds for what the ``default_factory`` 
 Rule of this file: places and names are stored and sent to other versions, so their spelling never changes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator

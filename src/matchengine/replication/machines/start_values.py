@@ -4,8 +4,6 @@ msgspec copies only an empty ``list``, ``dict``, ``set`` or ``bytearray``.  Any 
 ``defaultdict(int)``, would be one object in all machines, and ``omit_defaults`` would never write it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, MutableMapping, MutableSequence, MutableSet
 from contextlib import suppress
 from copy import copy, deepcopy

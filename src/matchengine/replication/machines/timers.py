@@ -1,7 +1,5 @@
 """Timers: how a machine, which has no clock, asks for a command at a certain time."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from functools import partial

@@ -8,8 +8,6 @@ A repair (:mod:`machines.repairs`) could do the same, but nodes of 0.5.0 underst
 common.  So a snapshot has marks if they are all that it needs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from decimal import Decimal

@@ -4,8 +4,6 @@ A partitioned server that kept incrementing its term would depose a healthy lead
 asks whether it could win, in a pre-vote that changes no term.  The target of a leadership transfer skips the pre-vote.
 """
 
-from __future__ import annotations
-
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.messages import (
     RequestPreVote,

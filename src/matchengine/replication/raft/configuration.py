@@ -6,8 +6,6 @@ the wrong capitalization silently decodes to an empty cluster; here every deviat
 error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Rules of this file.  Only ``_adopt`` changes the term, and the term only increas
 and vote are persisted together as one record, so that no crash can separate them.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from matchengine.replication.raft.log import RaftLog

@@ -12,8 +12,6 @@ Rules of this file.  A debt never rises.  No call is handled before the debt is 
 could outlast a crash that the debt does not, and the server would then take itself for an ordinary member.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -5,8 +5,6 @@ faster.  Slow writes widen the server's timeouts (``pace.py``), so a disk that d
 only once they are at their widest.  This comparison therefore uses the fixed election timeout of the timing profile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

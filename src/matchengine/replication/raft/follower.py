@@ -4,8 +4,6 @@ Rules of this file.  A committed entry is never replaced: an append that would d
 The commit index follows ``leader_commit`` only as far as this request proves that the logs match.
 """
 
-from __future__ import annotations
-
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.membership import configurations_in
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse, Received

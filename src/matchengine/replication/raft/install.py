@@ -13,8 +13,6 @@ Rules of this file.  Only one snapshot is installed at a time.  A snapshot never
 log that conflicts with an installed snapshot is kept.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from matchengine.replication.raft.core import Core

@@ -6,8 +6,6 @@ entries are committed with it (section 5.4.2).  The leader counts itself only fo
 reads, membership changes and transfer.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import chain
 from typing import Final

@@ -5,8 +5,6 @@ never replaced.  ``durable`` counts only entries that are on disk exactly as the
 ``writes.py`` raises it when the write of the new entries has finished.  ``_sums`` has one more item than ``_entries``.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Sequence
 from itertools import accumulate

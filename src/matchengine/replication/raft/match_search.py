@@ -22,8 +22,6 @@ The step doubles because backing up too far only costs bytes, whereas each probe
 of its own log.  The only indexes that it accepts may then lie between two probes of the first pass.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from matchengine.replication.raft.types import Index

@@ -4,8 +4,6 @@ A server cannot wait for a configuration to commit before using it, because the 
 truncating the log may remove the configuration in effect, and the server then falls back to the previous one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from matchengine.replication.raft.configuration import decode_configuration, encode_configuration

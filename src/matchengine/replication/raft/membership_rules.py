@@ -1,7 +1,5 @@
 """The rules for a cluster's members, and for changing one of them at a time (thesis section 4.1)."""
 
-from __future__ import annotations
-
 from matchengine.replication.raft.configuration import MAX_SERVERS, MAX_TEXT_BYTES, encode_configuration
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Configuration, Server, ServerId, Suffrage

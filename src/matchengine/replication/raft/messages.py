@@ -5,8 +5,6 @@ driver returns both together to ``Raft.step``, as :class:`Answered`.  Fields mar
 keeps them as context for handling the response.
 """
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 import msgspec

@@ -1,7 +1,5 @@
 """Defines which nodes count as near, and chooses a leader's successor for every kind of handover."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

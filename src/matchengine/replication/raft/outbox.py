@@ -4,8 +4,6 @@ Rules of this file.  A message is held back until every write that it relies on 
 the meantime, their acknowledgement is never sent.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypeAlias
 
 import msgspec

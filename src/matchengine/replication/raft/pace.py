@@ -9,8 +9,6 @@ in the server's own ticks, which exclude any time in which its process was suspe
 two times ``MEMORY_MS``.  Safety depends on none of this: a timeout only decides how soon a failure is detected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -19,8 +19,6 @@ The leader can neither spin nor hang: sending a request clears the condition tha
 deadline.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from enum import IntEnum
 from typing import Final

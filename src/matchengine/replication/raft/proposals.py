@@ -1,7 +1,5 @@
 """The proposals that ``Raft.propose`` accepts, and the reasons for refusing one."""
 
-from __future__ import annotations
-
 from enum import IntEnum, StrEnum
 from typing import TypeAlias
 

@@ -4,8 +4,6 @@ An entry is committed when a majority of the voters has it on disk and it is of 
 before a committed entry is committed as well.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from matchengine.replication.raft.types import Index, ServerId

@@ -5,8 +5,6 @@ The core does no IO and has no clock, no threads and no random numbers of its ow
 :meth:`Raft.ready` returns that work; :meth:`Raft.advance` confirms that the driver has taken it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 

@@ -9,8 +9,6 @@ round.  Every append is tagged with the newest round's number, so any later appe
 Up to two rounds may be in flight without waiting.  Beyond that, one more may start per tick, up to ``MAX_ROUNDS``.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 import msgspec

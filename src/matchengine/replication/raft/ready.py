@@ -1,7 +1,5 @@
 """The output of the core: what one ``Raft.ready()`` asks its driver to do."""
 
-from __future__ import annotations
-
 import msgspec
 
 from matchengine.replication.raft.messages import Request, Response

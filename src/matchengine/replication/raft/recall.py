@@ -12,8 +12,6 @@ Rules of this file.  A report counts only if it was asked for after the server's
 from the same report: a majority of a newer configuration may lack an entry that an older one has committed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -6,8 +6,6 @@ Rules of this file.  These servers are not members: they do not count for commit
 such a server ends when it holds the entry that removes it and knows that the entry is committed, or at its deadline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -3,8 +3,6 @@
 The leader's view of the follower, and its state table, are in ``progress.py``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.replication.raft.core import Core

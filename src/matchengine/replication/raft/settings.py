@@ -1,7 +1,5 @@
 """The core's settings, and the two timing profiles."""
 
-from __future__ import annotations
-
 import msgspec
 
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, ServerId

@@ -1,7 +1,5 @@
 """The state of one server as observers see it."""
 
-from __future__ import annotations
-
 import msgspec
 
 from matchengine.replication.raft.core import Core

@@ -15,8 +15,6 @@ starts with a snapshot of a later term enters that term.  In all cases ``Core`` 
 holds back every message that relies on them until they are durable.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -3,8 +3,6 @@
 The leader stops appending entries, replicates until the target has its whole log, and sends it TimeoutNow.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ Everything here is immutable data.  Indexes are contiguous and start at 1; index
 term 0 mean "before the log".  Times are integers: nanoseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 

@@ -1,7 +1,5 @@
 """How a server answers candidates (sections 5.2 and 5.4.1; pre-vote: thesis section 9.6)."""
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 from matchengine.replication.raft.core import Core

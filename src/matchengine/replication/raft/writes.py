@@ -8,8 +8,6 @@ driver, and is then *pending*.  A pending write makes the entries up to its ``up
 ``upto``, so that a late completion does not count for other entries that took the same indexes afterwards.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from matchengine.replication.raft.log import RaftLog

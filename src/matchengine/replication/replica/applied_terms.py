@@ -7,8 +7,6 @@ Terms alone do not always tell.  A node that starts from an old copy has forgott
 second leader of the same term.  That leader's entries pass Raft's consistency check, but they have other time stamps.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from itertools import product

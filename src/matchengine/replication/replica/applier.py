@@ -14,8 +14,6 @@ A state that cannot be stored in a snapshot is still correct, and replaying the 
 UnstorableStateError does not stop the node: the log is kept, and the next snapshot is attempted as usual.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush

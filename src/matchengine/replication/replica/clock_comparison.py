@@ -7,8 +7,6 @@ Rules of this file.  Each wall clock is represented by its *base*: its time minu
 stays constant while its clock runs normally, so an old comparison still reveals a later jump of this node's clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Each call returns at once.  Its callback runs later, on the node's thread, never
 ``backends``, ``transport`` and ``host``; the simulator has its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 

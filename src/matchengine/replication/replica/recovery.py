@@ -4,8 +4,6 @@ A new configuration entry could conflict with entries of other surviving nodes. 
 committed or not, are replaced by a snapshot with the new configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final

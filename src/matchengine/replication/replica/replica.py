@@ -7,8 +7,6 @@ Rules of this file.  It uses no asyncio, file, socket or clock directly, so that
 Everything runs on one thread.  ``wake`` tells the owner that :meth:`Replica.pump` has work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import count
 from typing import TypeVar

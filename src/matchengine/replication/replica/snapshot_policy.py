@@ -3,8 +3,6 @@
 Frequent snapshots pause the state machine, while rare ones let the log and the restart time grow.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Any, Final
 

@@ -4,8 +4,6 @@
 of every node (peers, status, administration, batched reads, health, reflection) always come with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, cast
 

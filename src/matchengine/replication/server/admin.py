@@ -3,8 +3,6 @@
 What changes the cluster answers at once with a token; its outcome, errors included, comes from Await.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Operations of the administration service, which clients know by token."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable, Coroutine

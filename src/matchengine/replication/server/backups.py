@@ -1,7 +1,5 @@
 """Backups: a node's state at one entry of the log, sent as the bytes of a file."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from datetime import UTC, datetime

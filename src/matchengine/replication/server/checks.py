@@ -1,7 +1,5 @@
 """Checks of a request before anything is proposed: it parses, its fields are valid, and the feature level has it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import grpc

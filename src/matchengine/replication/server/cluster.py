@@ -1,7 +1,5 @@
 """The Peer service, which nodes call beyond Raft, and the Cluster service with their status and feature levels."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final

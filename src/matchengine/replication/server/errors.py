@@ -4,8 +4,6 @@ The codes are about transport only and are described in ``proto/matchengine/v1/m
 of :mod:`matchengine.replication.contracts.failures` tells programs what the code alone does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import wraps
 from typing import Any, Final, NoReturn, TypeVar

@@ -1,7 +1,5 @@
 """Serves each command in a call of ``Machine.Execute`` or ``Machine.Forward`` as if it had a call of its own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar

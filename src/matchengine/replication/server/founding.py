@@ -1,7 +1,5 @@
 """What listens at the address of a node with ``--join`` until it has a cluster: no Raft, only the service Founding."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """The Machine service: commands and queries of any state machine, as opaque bytes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

@@ -7,8 +7,6 @@ Rules of this file.  The node is read once for each page, and a page is made at 
 asked for.  What is read of the state machine and the services is read between two commands.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
@@ -83,7 +81,7 @@ class MetricsPage:
         try:
             async with asyncio.timeout(_TIMEOUT_S):
                 await self._node.wait_applied(0)
-        except (TimeoutError, MatchEngineError):
+        except TimeoutError, MatchEngineError:
             return False
         return True
 

@@ -1,7 +1,5 @@
 """What a node tells Prometheus and an orchestrator at its metrics port."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Final

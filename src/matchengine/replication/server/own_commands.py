@@ -1,7 +1,5 @@
 """Commands and queries without a client's session: those of the nodes' own programs, and those with request ids."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, cast
 

@@ -1,7 +1,5 @@
 """A read of a program at its own node.  Like a client's read, it outlasts a change of the leader."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import TYPE_CHECKING, Final

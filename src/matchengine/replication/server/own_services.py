@@ -1,7 +1,5 @@
 """Serves a servicer of the user's program, as protoc generates it."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ session refuses was not executed.  A session serves one term, and no longer than
 failure may have left a gap.  So while it is usable, all entries of earlier sessions are applied or lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A watch of a program at its own node, which needs neither a connection nor a session."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator

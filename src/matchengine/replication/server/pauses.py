@@ -1,7 +1,5 @@
 """Divides long work, so that the node can do other things in between."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Serves a request with several queries, and counts each of them in the quotas and the metrics."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from time import perf_counter

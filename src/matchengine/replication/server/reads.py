@@ -1,7 +1,5 @@
 """The Reads service: runs a :class:`ingress.read_stream.ReadStream` on gRPC, with the node's own methods."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence

@@ -4,8 +4,6 @@ The process is always healthy, the application's services on the leader only, so
 health-check configuration find the leader by themselves.  Reflection lets generic tools list and call every service.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final

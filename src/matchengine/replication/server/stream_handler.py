@@ -1,7 +1,5 @@
 """Command streams over gRPC: runs a :class:`ingress.request_stream.RequestStream` on asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """The task that runs the timers of a node's machine."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING

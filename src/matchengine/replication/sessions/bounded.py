@@ -7,8 +7,6 @@ not depend on entry timestamps.  A session is evicted to make room for others on
 that their clients closed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
 from operator import itemgetter

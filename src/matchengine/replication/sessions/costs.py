@@ -7,8 +7,6 @@ the same rule.
 Rules of this file.  Measured costs differ between replicas, so they never affect a command's result or a snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

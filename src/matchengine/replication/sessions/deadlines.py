@@ -11,8 +11,6 @@ always used, one timestamp from a fast clock would make every later command late
 number, but not its idempotency key.  Each command in an entry has its own deadline and key.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

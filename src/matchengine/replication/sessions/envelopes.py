@@ -33,8 +33,6 @@ are never lowered; the answer's payload has both as they are afterwards (see :da
 its ``session`` is a random number, which becomes the identity of a cluster that has none.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from enum import IntEnum

@@ -17,8 +17,6 @@ because an earlier command in the entry may have evicted that session, or may ha
 division into steps never affects an answer.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from struct import Struct

@@ -20,8 +20,6 @@ From library level 6 on, the requests in a command's :class:`RequestTable` have 
 the keys of whole commands.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ A forced membership begins a new history, and the lost nodes may return to conti
 gets an identity of its own.  It remembers the earlier ones, because their clients may continue with it.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 import msgspec

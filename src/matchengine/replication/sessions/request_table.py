@@ -17,8 +17,6 @@ gateway fetches that answer with a separate command.  In the usual case, where a
 check needs no Python loop over them.
 """
 
-from __future__ import annotations
-
 from itertools import accumulate, compress, pairwise
 from struct import Struct
 from typing import Annotated, Final, TypeAlias
@@ -101,7 +99,7 @@ def table_of(command: SessionCommand) -> RequestTable | None:
         return None
     try:
         return _decode_table(command.payload[_TABLE_SIZE.size : _end_of_table(command)])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
 
 

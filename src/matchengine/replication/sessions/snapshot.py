@@ -1,7 +1,5 @@
 """The bytes of a session machine's snapshot: the session table, then the inner machine's chunks, in frames."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The table of open sessions, with the rules of library level 0; the rules of level 1 are in ``bounded.py``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

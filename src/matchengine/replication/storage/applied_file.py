@@ -7,8 +7,6 @@ The hint is a lower bound, and the node works without it.  So the file is overwr
 disk than a rename, and a missing or damaged file counts as empty.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Sequence

@@ -7,8 +7,6 @@ Rules of this file.  A backup is written and read in one pass, so it can go thro
 last, and only if all went well.  Nothing from a backup may be kept before the checksum has been compared.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -7,8 +7,6 @@ on HashiCorp's once Raft has started.  From then on, a missing file means data l
 cluster's identity, which a starting node needs before it has restored its state.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from pathlib import Path
@@ -198,7 +196,7 @@ class DataDir:
     def _found_owner(self) -> _NodeFile | None:
         try:
             return _load(self.fs, _node_file(self.path))
-        except (FileNotFoundError, DataDirError):
+        except FileNotFoundError, DataDirError:
             return None
 
     def _refuse_other_owner(self) -> None:

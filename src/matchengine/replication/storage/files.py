@@ -5,8 +5,6 @@ that a simulator can record calls, lose data or inject errors.  The exception is
 real disk.  The methods of a file system raise ``OSError``.  A :class:`Fuse` makes the first error fatal for the node.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

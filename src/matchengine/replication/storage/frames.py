@@ -15,8 +15,6 @@ all-zero sectors the intact frame has.  Any further ones were never written.  Fo
 there, a corrupted last frame with such a sector looks like a torn write.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from enum import Enum

@@ -5,8 +5,6 @@ The file has the message with which the node has stopped.  A recovery with ``pee
 operator has then chosen this node's history.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

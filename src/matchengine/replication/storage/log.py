@@ -6,8 +6,6 @@ crash cannot damage a frame that is followed by an intact one.  Nor can a crash 
 recorded in ``log-end`` (``log_end.py``), unless a snapshot covers that entry.
 """
 
-from __future__ import annotations
-
 import logging
 import secrets
 import time

@@ -4,8 +4,6 @@ The entries are the Raft core's own objects and are dropped when the core drops 
 The core's own log cannot serve: it belongs to another thread, and is ahead of the disk.
 """
 
-from __future__ import annotations
-
 from matchengine.replication.raft.ready import Write
 from matchengine.replication.raft.types import Index, Restored
 

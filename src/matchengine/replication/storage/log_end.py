@@ -13,8 +13,6 @@ The file has two slots that are written alternately, so that a torn write leaves
 index is the newer one, because both are written and synced whenever the index decreases.
 """
 
-from __future__ import annotations
-
 import logging
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tells whether a file still is what the running node wrote, in words for the operator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

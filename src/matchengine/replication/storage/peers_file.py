@@ -4,8 +4,6 @@ Both of HashiCorp Raft's formats are accepted.  The newer one is an array of obj
 non-voter, ``"non_voter": true``.  The older one is an array of voter addresses; each address is also the server's id.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Tracks the latency of the log's recent syncs."""
 
-from __future__ import annotations
-
 from collections import deque
 from statistics import median_low
 from typing import Final

@@ -5,8 +5,6 @@ acknowledged but not yet applied.  Each file is replaced atomically, so after a 
 all that it has acknowledged, or a loss for which it refuses to start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from matchengine.replication.raft.ready import Write

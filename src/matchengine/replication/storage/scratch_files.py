@@ -1,7 +1,5 @@
 """File systems that skip syncs: one for throwaway data, and one for read-only inspection."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One file of the log.  It is preallocated, filled frame by frame, and its frames are never changed in place."""
 
-from __future__ import annotations
-
 import re
 from array import array
 from bisect import bisect_right

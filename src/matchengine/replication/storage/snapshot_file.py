@@ -4,8 +4,6 @@ The header has the metadata, without the size, which is not known yet.  The trai
 lengths and checksums, which detects changed, missing and reordered chunks.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The snapshot store on disk: one file per snapshot, which becomes visible only when it is committed."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Iterator

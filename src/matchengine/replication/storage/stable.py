@@ -4,8 +4,6 @@ Raft needs both to survive a crash: a node that forgot its vote could vote twice
 node has a debt (``raft/debt.py``), the record holds that too, in a format that versions without debts refuse.
 """
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads the log of a stopped node, even a damaged log, without changing it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

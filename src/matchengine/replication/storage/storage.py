@@ -1,7 +1,5 @@
 """The storage of one node: opens all parts together, and defines the order of their writes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 

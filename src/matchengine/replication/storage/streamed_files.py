@@ -2,8 +2,6 @@
 
 # ruff: noqa: ARG002 - the names of the arguments are those of FileSystem
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sends AppendEntries to one peer, in order, over a pipelined stream that is cancelled if the peer goes silent."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

@@ -8,8 +8,6 @@ written in the same iteration of the event loop, or while the previous bundle wa
 an end that has announced support for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

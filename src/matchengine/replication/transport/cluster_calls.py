@@ -3,8 +3,6 @@
 The id travels in gRPC metadata, which HashiCorp's nodes and older versions ignore.  Calls without an id are served.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

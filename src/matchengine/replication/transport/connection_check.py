@@ -6,8 +6,6 @@ interrupted.  A client dials a second connection only while the first is silent,
 does not help.  Probes are RPCs rather than HTTP/2 pings, because nodes disconnect clients that ping often.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator, Callable

@@ -3,8 +3,6 @@
 With a :class:`~auth.directory.TlsDirectory`, connections use mutual TLS.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, TypeAlias, cast
 

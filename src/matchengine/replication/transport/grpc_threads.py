@@ -11,8 +11,6 @@ gRPC has no public way to find, stop or restart the poller.  So three functions 
 says why: ``_protect_poller_stack``, ``_refuse_new_endpoints`` and ``_has_lost_poller``.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

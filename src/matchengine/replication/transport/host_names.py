@@ -5,8 +5,6 @@ address from one channel to the next, so this process also resolves each name it
 result.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 import threading

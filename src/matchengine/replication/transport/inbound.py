@@ -1,7 +1,5 @@
 """Calls from peers: how they are answered, and how a snapshot is received."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

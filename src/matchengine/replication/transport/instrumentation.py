@@ -9,8 +9,6 @@ gRPC has no public way to reach a replaced function, or to list a server's inter
 private modules that define the functions.  Should gRPC rename those, only an instrumented process is affected.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from typing import Any, Final

@@ -4,8 +4,6 @@ Over gRPC, the connection, serialization, admission control and a possible detou
 read itself.  A local read skips them all.  Only a node without TLS offers local reads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

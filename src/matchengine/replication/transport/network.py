@@ -1,7 +1,5 @@
 """Sends Raft's requests to peers, choosing the channel and the timeout by the type of request."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Sends a snapshot to a peer; ``inbound.py`` receives it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -4,8 +4,6 @@ Connecting on demand would put a DNS lookup and a handshake into the middle of a
 calls, and ``host/link_probes.py`` keeps it warm.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, cast
 

@@ -1,7 +1,5 @@
 """Tracks pending requests, classifies the errors of calls, and logs when peers become unreachable or recover."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

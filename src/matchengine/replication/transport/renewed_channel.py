@@ -9,8 +9,6 @@ keep reconnecting, and a few dozen such channels use much of a process's CPU tim
 replaced by a new one, which stays idle until its first call.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

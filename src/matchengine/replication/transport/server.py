@@ -1,7 +1,5 @@
 """The RaftTransport service: passes the calls of peers to the Raft core and returns its responses."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable

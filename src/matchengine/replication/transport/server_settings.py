@@ -1,7 +1,5 @@
 """The interceptors and options that a program adds to its node's gRPC server."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

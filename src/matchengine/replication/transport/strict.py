@@ -3,8 +3,6 @@
 By default gRPC answers them with UNKNOWN and a message about its internal classes, and logs a traceback.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NoReturn, TypeAlias, cast
 

@@ -5,8 +5,6 @@ validated before they reach the core.  An invalid message raises :class:`WireErr
 sent back to the peer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 

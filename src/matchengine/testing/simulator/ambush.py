@@ -4,8 +4,6 @@ By chance alone such moments are rarely hit, since each lasts some milliseconds.
 any other fault and draws from a stream of its own; it strikes when its moment comes, at the node to which that happens.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeAlias

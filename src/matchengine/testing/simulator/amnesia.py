@@ -1,7 +1,5 @@
 """The fault in which a member loses its disk, and starts again under its id as if nothing had happened."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from functools import partial

@@ -1,7 +1,5 @@
 """The file ``applied`` of a simulated process, kept and used as ``replication/host/applied_watch.py`` does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -5,8 +5,6 @@ begins with the first one that has no answer, or after a restart with an earlier
 exchange is true, and may be outdated when its batch arrives.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from typing import Final

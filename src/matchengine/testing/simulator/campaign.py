@@ -1,7 +1,5 @@
 """Runs many seeds on several processes, and measures the branches that they reach."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -4,8 +4,6 @@ Rules of this file.  Each request has the key of a request id.  Its instructions
 keeps a repetition from moving money twice.  No two requests have equal batches.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

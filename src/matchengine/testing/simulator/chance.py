@@ -5,8 +5,6 @@ Only ``random.Random.random`` is used, whose sequence Python promises to keep fo
 leaves what the others draw alone.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from hashlib import sha256

@@ -4,8 +4,6 @@ A checker is a class with any of the hooks below.  :class:`Checkers` calls them,
 of them, which is how it is shown that every one is needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, ClassVar, Final
 

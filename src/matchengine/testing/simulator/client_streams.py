@@ -1,7 +1,5 @@
 """How a simulated client sends the commands of its session: on a gRPC stream, or over binary order entry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

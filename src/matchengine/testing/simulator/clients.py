@@ -4,8 +4,6 @@ A client finds the leader, opens a session, keeps a window of commands in flight
 moves, and reads at any node.  What it was told is handed to the checkers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import ClassVar, Final, NamedTuple, Protocol

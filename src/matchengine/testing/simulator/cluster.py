@@ -1,7 +1,5 @@
 """The machines of one simulation: the first members, those that come later, and the rules that watch all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from matchengine.replication.raft.raft import bootstrap

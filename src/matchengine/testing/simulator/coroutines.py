@@ -3,8 +3,6 @@
 A coroutine that waits is woken when its result is there, and continues once the event that woke it is over.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Generic, TypeVar, cast

@@ -3,8 +3,6 @@
 The timeout is the real transport's.  It is checked with every tick of the caller, as coarse as the caller's own clock.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Faults of machines, disks, clocks and the network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from typing import Final

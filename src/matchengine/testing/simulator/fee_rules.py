@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 own rates are worked out from the operator's commands and their answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The rule of feeds: subscribers that go from node to node miss nothing, and see nothing twice."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import chain
 from typing import Final, TypeAlias

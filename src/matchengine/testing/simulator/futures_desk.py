@@ -5,8 +5,6 @@ which mark was in force for a report.  What the desk knows of the exchange is tr
 arrives.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from typing import Final

@@ -4,8 +4,6 @@ Rules of this file.  Each command has the ``cl_ord_id`` that it is given, also i
 Wallets are small and leverages are high, so many orders lack margin, and a small move liquidates.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

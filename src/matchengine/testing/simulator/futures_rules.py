@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 is right is worked out from the operator's commands and from the reports, without the arithmetic of the clearing house.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The requests that simulated gateways pass on, their outcomes, and the message in which they reach a node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Rules of this file.  A gateway uses a feature level only after the log has put i
 and the deadline of its request, and a request without a key is never repeated.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from typing import Final, cast

@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 is right is worked out from the log.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from operator import attrgetter

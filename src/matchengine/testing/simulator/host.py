@@ -1,7 +1,5 @@
 """A simulated machine: its disk, and how its processes start and end."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence

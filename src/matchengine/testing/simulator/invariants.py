@@ -1,7 +1,5 @@
 """The state that the checkers of a simulation share, and the error that they raise."""
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import dataclass, field
 from typing import Final

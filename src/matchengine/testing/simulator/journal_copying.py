@@ -1,7 +1,5 @@
 """The repair of journals in a simulated cluster: the nodes' own logic, with simulated calls between them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress

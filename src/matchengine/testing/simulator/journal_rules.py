@@ -1,7 +1,5 @@
 """The rules of the journal: it has what was executed, and lacks only what it says it lacks, for a reason."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

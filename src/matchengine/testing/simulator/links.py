@@ -1,7 +1,5 @@
 """The machines of a simulation, and the state of the links between them: cut, slow, long, lossy or duplicating."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.replication.raft.types import ServerId

@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 is right is worked out from the log and from earlier reports.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Final, TypeAlias
 

@@ -3,8 +3,6 @@
 Rules of this file. No two batches are equal.  Exchanges below machine level 3 reject most of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 is right is worked out from the instructions with their answers and from the fills; the audit works out the holds.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager

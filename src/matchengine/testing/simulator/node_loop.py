@@ -1,7 +1,5 @@
 """A client's real :class:`ReadRoute`, driven by simulated calls and time instead of gRPC and asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, TypeAlias

@@ -4,8 +4,6 @@ They are stricter than figure 3 of the Raft paper, and seen sooner: a node that 
 harm for a long time.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import Final
 

@@ -4,8 +4,6 @@ Operators do what manuals tell them: no more than a minority of any configuratio
 damaged node is removed and a new one with an empty disk and a new id takes its place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 

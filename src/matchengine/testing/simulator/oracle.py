@@ -1,7 +1,5 @@
 """The reference for all nodes: one machine that executes every command once and never restarts."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from itertools import accumulate, pairwise

@@ -1,7 +1,5 @@
 """Binary order entry of a simulated process: the node's end of its connections."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Changes of accounts' own fee rates, which the back office and the futures desk send while orders rest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ gone, and "election safety" lets the server vote again in a term that nobody has
 majority that a candidate could gather still has a voter that refuses it, unless it has all committed entries.
 """
 
-from __future__ import annotations
-
 from matchengine.replication.raft.messages import Request, RequestVote, RequestVoteResponse, Response
 from matchengine.replication.raft.types import SPENT_VOTE, Position, ServerId
 from matchengine.testing.simulator.checkers import Checker

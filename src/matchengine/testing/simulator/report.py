@@ -1,7 +1,5 @@
 """The report on a run: the command that repeats it, its schedule, its trace."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

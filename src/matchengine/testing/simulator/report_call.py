@@ -1,7 +1,5 @@
 """The call with which a node in debt asks a peer for its report; see ``replication/host/peer_reports.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ The machine without restarts, by which nodes are judged otherwise, would make th
 is right is worked out from the requests as bots made them, and from the orders that reach the exchange.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Final

@@ -1,7 +1,5 @@
 """What a client's route was told, recorded apart from the route, and the rules that its decisions have to keep."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final

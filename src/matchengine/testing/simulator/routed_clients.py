@@ -3,8 +3,6 @@
 What nodes keep of the past is their Raft log here.  That serves every workload, and differs from node to node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The rules that a simulation checks after every step; figure 3 of the Raft paper first."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -4,8 +4,6 @@ Every fault of the schedule has a number and draws from a stream of its own, so 
 of its faults left out, and the rest stays what it was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The services of a node for clients and other nodes: the ingress of a real node, on simulated calls and streams."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress

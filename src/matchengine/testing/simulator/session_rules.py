@@ -1,7 +1,5 @@
 """Rules of sessions: those in use last, idle ones end, and the bytes of their answers are counted correctly."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from typing import Final
 

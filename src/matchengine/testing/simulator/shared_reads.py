@@ -3,8 +3,6 @@
 A read of an account passes the node's own handler, which checks the grants.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections import deque
 from collections.abc import Callable, Sequence

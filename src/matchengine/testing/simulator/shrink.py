@@ -5,8 +5,6 @@ of Zeller and Hildebrandt ("Simplifying and Isolating Failure-Inducing Input", 2
 and so on, and keep whatever still fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ The faults are armed from outside and strike at a system call of the storage cod
 there, the call fails, the disk is full.  A disk that hangs keeps its callers waiting.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections import deque

@@ -9,8 +9,6 @@ wide area, the timeout decides whether anything arrives at all.  There a call ha
 gets a deadline only when it is lost: TCP loses nothing without breaking the connection.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Final

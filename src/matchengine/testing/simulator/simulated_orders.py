@@ -4,8 +4,6 @@ Rules of this file. No two batches of a client are equal, because each has a ``c
 feature level 2 reject a part of the commands, and above it some are rejected as well.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

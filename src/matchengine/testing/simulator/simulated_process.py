@@ -4,8 +4,6 @@ Everything that happens to a process comes in through :meth:`SimulatedProcess.en
 still runs, and stops it where a fault of the disk says so.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

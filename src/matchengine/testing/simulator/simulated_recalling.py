@@ -1,7 +1,5 @@
 """Drives the real :class:`Recall` of a simulated process, as ``replication/host/recalling.py`` does with asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs one simulation under a watchdog: steps with faults, then a time without any, in which it has to recover."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import traceback

@@ -1,7 +1,5 @@
 """The rule that a snapshot can hold the state of a :class:`matchengine.Machine` after every command."""
 
-from __future__ import annotations
-
 from matchengine.errors import UnstorableStateError
 from matchengine.replication.machines.machine import Machine
 from matchengine.replication.raft.types import Entry, Index

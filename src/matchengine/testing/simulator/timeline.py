@@ -3,8 +3,6 @@
 Events are in one queue, sorted by microsecond, and within one by the order in which they were added.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final, TypeAlias

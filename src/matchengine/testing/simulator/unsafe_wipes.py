@@ -3,8 +3,6 @@
 ``docs/internals/simulator.md`` lists them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import pairwise
 from typing import Final

@@ -5,8 +5,6 @@ is recorded nowhere, term and vote are in no file before there is one of them, a
 files were made.  Snapshots have had one version only.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The rule for the updates of watches; that a watcher ends with the newest result is checked by the simulation."""
 
-from __future__ import annotations
-
 from matchengine.replication.ingress.watches import Update
 from matchengine.replication.machines.ordering import state_json
 from matchengine.testing.simulator.checkers import Checker

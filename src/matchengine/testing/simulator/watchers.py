@@ -1,7 +1,5 @@
 """Clients that watch a query: the real watches of a node and the real route of a client, on simulated connections."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Protocol

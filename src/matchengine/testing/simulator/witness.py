@@ -1,7 +1,5 @@
 """Wrappers around state machines that report all calls to the checkers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, repeat
 from typing import Generic, Protocol, TypeVar

@@ -1,7 +1,5 @@
 """All parts of a simulation: the cluster, its operator, its clients and its watchers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from matchengine.testing.simulator.back_office import BackOffice

@@ -1,7 +1,5 @@
 """The first difference between a batch of the journal and the same batch, executed again, in words."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from itertools import zip_longest

@@ -4,8 +4,6 @@ Rules of this file.  An entry is confirmed only if it was executed on a known st
 has, and its money adds up.  Memory holds the exchange, one snapshot of it, and a few batches.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The journals that an audit reads: that of a running node, of a data directory, and of a backup."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager

@@ -1,7 +1,5 @@
 """Conservation of quantities: compares the sums of all acknowledged orders with those that are open in the end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum

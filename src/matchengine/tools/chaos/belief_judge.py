@@ -4,8 +4,6 @@ Rules of this file.  It does no IO and reads no clock.  A book's update id is th
 far, so the books come from the reports too, and from none of the feeds that gateways use for them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  It does no IO and reads no clock.  Times are milliseconds s
 which no fault shifts.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from decimal import Decimal

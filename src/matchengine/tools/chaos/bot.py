@@ -1,7 +1,5 @@
 """What the bots of both kinds of gateways have in common: their orders, and how they choose the next request."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

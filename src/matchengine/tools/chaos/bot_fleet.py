@@ -1,7 +1,5 @@
 """The bots of a run, each with a gateway in a network namespace of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Rules of this file.  The market has accounts and assets of its own and no fees, 
 trades with the instruments of the traders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The Kafka broker of a run, and a consumer of what the exporter publishes.  It needs confluent-kafka and Java."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import uuid

@@ -1,7 +1,5 @@
 """The history of all calls of the clients, with their results."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Rules of this file.  Each program gets the role that the security guide gives it
 the requests of a trader differently, so an administrator's certificate would hide faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from importlib.util import find_spec
 from pathlib import Path

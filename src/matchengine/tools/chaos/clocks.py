@@ -1,7 +1,5 @@
 """The clocks of one host, which faults shift."""
 
-from __future__ import annotations
-
 import mmap
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The PostgreSQL of a run, for the exporter.  It needs psycopg."""
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import shutil

@@ -1,7 +1,5 @@
 """A small disk for each node, and a file that fills it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -6,8 +6,6 @@ the measure for the other routes.  A route that answers a question has to be rig
 exchange may be late, but never different.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Injects the scheduled faults into nodes, network and clients."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -1,7 +1,5 @@
 """A bot that follows the manual of the FIX gateway."""
 
-from __future__ import annotations
-
 import contextlib
 from decimal import Decimal
 from random import Random

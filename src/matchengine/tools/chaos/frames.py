@@ -1,7 +1,5 @@
 """Reads and makes the Ethernet frames of TCP over IPv4, without options of IP."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import Final, NamedTuple

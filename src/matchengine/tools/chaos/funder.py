@@ -4,8 +4,6 @@ Rules of this file.  No trader ever lacks funds, so the model of one instrument 
 sent again until it has an answer, so in the end no outcome is unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

@@ -4,8 +4,6 @@ Rules of this file.  The audit of the journal checks the clearing house's invari
 cannot know: which commands clients have sent, and what the nodes serve after their restarts.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal

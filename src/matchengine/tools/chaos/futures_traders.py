@@ -4,8 +4,6 @@ Rules of this file.  The contracts have accounts and an asset of their own, so t
 trades with the other instruments.  No client id is used twice, so an order that is executed twice shows in the reports.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Clients of the FIX and web gateways, which follow an account's executions and come back when a gateway is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ssl

@@ -1,7 +1,5 @@
 """The command lines of a run's gateways, which follow the deployment guide."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Memory, descriptors, threads and disk usage of each node over time."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Revokes the accounts of traders and grants them again while they trade, and judges their orders and reads."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Judges the history of an instrument with what subscribers have seen of it, during a run and at its end."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The model for the linearizability checker: the book of one instrument, matched by the exchange's reference book."""
 
-from __future__ import annotations
-
 from typing import Final, TypeAlias
 
 import msgspec

@@ -1,7 +1,5 @@
 """Asks for metrics and readiness, as Prometheus and Kubernetes do.  Both make work for the nodes during faults."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ host, to an unused hardware address (the frames are lost), or to the relay on th
 A routing rule at each end leads the frames of a dead connection to the relay's sink instead.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """The cluster of a chaos run: each node's network namespace, disk, process, backend and certificate."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """An operator who changes the rules of instruments, halts them and holds auctions."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

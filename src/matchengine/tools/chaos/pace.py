@@ -7,8 +7,6 @@ Clients notice only the lateness of their own loop, so they must run short of pr
 A leader that runs short first spends its time on calls that have expired, and on the clients' searches for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

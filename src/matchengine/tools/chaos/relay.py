@@ -3,8 +3,6 @@
 It makes slow links and dead connections, and also delay and loss if the kernel lacks netem.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

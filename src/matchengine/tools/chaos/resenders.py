@@ -5,8 +5,6 @@ after each new instrument is a burst of new and resent orders.  No order rests, 
 duplicate of an open order, and so hide that the gateway has sent it twice.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

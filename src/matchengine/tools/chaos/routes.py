@@ -1,7 +1,5 @@
 """The routes by which executions leave the cluster, with the programs and clients that run beside it for them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

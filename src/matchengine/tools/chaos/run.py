@@ -1,7 +1,5 @@
 """One run: set up nodes and network, trade under faults, let the cluster recover, and check the history."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

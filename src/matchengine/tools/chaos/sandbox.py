@@ -3,8 +3,6 @@
 The kernel removes all of them with the first process inside, also after a SIGKILL.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The schedule of faults, which depends on the seed only."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from random import Random

@@ -4,8 +4,6 @@ Rules of this file.  It runs as a script and imports the package last, because m
 The file has two integers of 64 bits, the nanoseconds that are added to the wall clock and to the monotonic clock.
 """
 
-from __future__ import annotations
-
 import mmap
 import sys
 import time

@@ -6,8 +6,6 @@ Rules of this file.  The stamps are only a hint.  An order that is found with th
 calls like any other.  If none is found, the search without them decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from typing import Final, Generic, TypeAlias, TypeVar
 

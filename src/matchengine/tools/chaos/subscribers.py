@@ -1,7 +1,5 @@
 """Subscribers of feeds, which go from node to node when theirs is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Clients that trade and read on a few instruments at a time, and record every call with its outcome."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

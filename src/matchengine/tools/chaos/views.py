@@ -5,8 +5,6 @@ where its trades and reports are the next ones in every feed.  This also tells w
 and what an auction did.
 """
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 import msgspec

@@ -1,7 +1,5 @@
 """Signed requests about orders, and what a client may conclude from a web gateway's responses."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Final, NamedTuple
 from urllib.parse import urlencode

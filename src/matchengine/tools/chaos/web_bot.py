@@ -1,7 +1,5 @@
 """A bot that follows the manual of the web gateway."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Sequence

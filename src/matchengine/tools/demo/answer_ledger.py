@@ -1,7 +1,5 @@
 """The ledger of the demonstration: compares the acknowledged orders with the exchange's book."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable
 from typing import TypeAlias

@@ -1,7 +1,5 @@
 """Run the demonstration: send orders around a seeded random walk, kill the leader, compare the result."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import random

@@ -1,7 +1,5 @@
 """The output of the demonstration: a live display in a terminal, otherwise one line per second."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from typing import Final, Protocol, Self

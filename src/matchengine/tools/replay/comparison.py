@@ -1,7 +1,5 @@
 """The trades and books of a replay in the form of its recording, and how they differ from the recorded ones."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """The file that ``--reports`` names."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The answers to a recording of flash1-dev's benchmark, as that benchmark's report lines and their hash."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The plan of a replay: its batches, where the book is compared, and where the leader is killed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

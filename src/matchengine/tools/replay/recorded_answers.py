@@ -1,7 +1,5 @@
 """Packed answers.  They are decoded after the replay, so that decoding does not count in the measured time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """One replay from beginning to end: load, run, check."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable, Coroutine, Iterator

@@ -1,7 +1,5 @@
 """Run a plan on an engine in this process, or on nodes whose leader is killed or hands over to the other backend."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -5,8 +5,6 @@ orders.  So a triggered stop always finds it, and whoever trades with it pays it
 It is near enough for every account to afford an exit there, or else one tick from the value.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The small files in which flows and indexes keep their place for the next start."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Rules of this file.  A column whose name looks like a time, a price or a volume is read, or the user is told its name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

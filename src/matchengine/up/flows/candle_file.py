@@ -4,8 +4,6 @@ Rules of this file.  Neither the order of the files nor the order of their rows 
 skipped or ignored is told in one warning.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 from collections import Counter

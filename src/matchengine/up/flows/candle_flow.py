@@ -6,8 +6,6 @@ file's plus a shift, which changes only at a start.  A moment that is late is tr
 has ended.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ Rules of this file.  The content decides the format, never the name.  The other 
 judges all values.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -5,8 +5,6 @@ and earlier candles, and on nothing else.  Users see it at moments: moment 0 is 
 to the next moment.  Only resting orders meet the prices in between.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from functools import cached_property

@@ -4,8 +4,6 @@ Rules of this file.  The files of one flow are read like one table: a date has t
 what has happened to several is noted once.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from bisect import bisect_right

@@ -5,8 +5,6 @@ the timer acts, so what a timer does has the same time at every speed and on eve
 machine sleeps passes as in an advance.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable

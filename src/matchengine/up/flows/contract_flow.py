@@ -3,8 +3,6 @@
 Rules of this file.  A funding's rate is set only shortly before it is paid, because it sums up the hours until then.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal

@@ -6,8 +6,6 @@ is released; the index moves on meanwhile.  Each of the venue's marks names the 
 operator's pin can arrive between the venue's read and its command.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from enum import Enum, auto

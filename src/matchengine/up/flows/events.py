@@ -1,7 +1,5 @@
 """What a running venue tells its user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal, TypeAlias
 

@@ -4,8 +4,6 @@ Rules of this file.  Files whose times overlap share one calendar: the venue's t
 changes only at a start.  A restart continues where the furthest of them has stopped.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, timedelta

@@ -5,8 +5,6 @@ again from the exchange's state after any error.  Its accounts follow from the i
 orders again at the next start.  Its turns follow one clock: the machine's, or that of a test venue or of a past.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

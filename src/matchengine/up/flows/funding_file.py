@@ -1,7 +1,5 @@
 """Reads a contract's funding rates, as Binance publishes them and as freqtrade stores them."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

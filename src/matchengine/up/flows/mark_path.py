@@ -6,8 +6,6 @@ price's extreme, and its candle shows that only at the close.  A walk stretched 
 slope what comes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import reduce

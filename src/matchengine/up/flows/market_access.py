@@ -1,7 +1,5 @@
 """How flows and controls look at a market and send orders: the contract, and its implementation by gRPC."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Iterable, Iterator, Sequence

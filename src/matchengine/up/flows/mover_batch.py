@@ -1,7 +1,5 @@
 """The commands with which two of the venue's own accounts set a book and move a price, for :mod:`price_mover`."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Rules of this file.  The node is the only voter, so what it has applied is all t
 gets its time from the node's clock at the call that proposes it, and keeps its place before all later proposals.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The prices and quantities that an instrument's rules allow, in ticks and lots."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Final

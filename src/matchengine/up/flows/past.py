@@ -5,8 +5,6 @@ file moves.  Its directory gets its name only when the past is whole, so a start
 Until then nothing in it is synced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import shutil

@@ -13,8 +13,6 @@ A live contract is shared by strangers, whose stops must neither delay its mark 
 has no pauses, offers a limited quantity for stops, and keeps the backstop in the book.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from decimal import Decimal

@@ -9,8 +9,6 @@ book, and the last one lays it again: no user's order can meet the empty book.  
 because the clock already shows its time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Sequence

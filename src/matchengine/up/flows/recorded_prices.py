@@ -1,7 +1,5 @@
 """The prices at which a recording trades when nobody else is in its book."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.exchange.levels import FUTURES

@@ -1,7 +1,5 @@
 """The recordings that ``matchengine replay`` reads, as rows with decimal strings and with times."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path

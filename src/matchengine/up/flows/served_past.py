@@ -3,8 +3,6 @@
 Rules of this file.  A candle counts wholly at its beginning.  No candle from ``end_ms`` on is known here.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from decimal import Decimal

@@ -4,8 +4,6 @@ A path has thousands of prices in a candle, which are too many to trade.  But un
 its lowest, highest and last values matter.  So a stage ends there, and the orders are read again.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Rules of this file.  Nothing but its candle decides where a walk is stored.  So 
 are fair too.  All stored walks rise from 0; a falling candle takes one upside down.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator, Sequence

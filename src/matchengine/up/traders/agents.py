@@ -5,8 +5,6 @@ answers to the turns before.  Agents that trade alone therefore make the same pr
 rest of the book, so no trade moves the agents' value, and every order has a limit close to that value or better.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Lets simulated traders make a market on a running cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

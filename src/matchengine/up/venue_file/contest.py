@@ -4,8 +4,6 @@ One friend rests an order away from the mark, and the other trades through the b
 the accounts together cannot fill the makers' quotes, and if within those quotes the fee takes more than the gain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from math import ceil

@@ -4,8 +4,6 @@ Rules of this file.  No filter is left out silently: it becomes keys, or the fil
 cannot hold exactly is moved inwards, so that it never accepts more than Binance's.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Collection

@@ -8,8 +8,6 @@ Money for a futures wallet is deposited from a source of its own, and then trans
 the run whose deposit was executed makes it.  If that run is interrupted, the journal shows only the deposit.
 """
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import aclosing, suppress
 from decimal import Context, Decimal

@@ -1,7 +1,5 @@
 """The commands that give an account the hedge mode, the leverage and the margin type of its venue file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a venue file inherits: from the file that it ``extends``, from an ``exchange_info``, and by ``like``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache

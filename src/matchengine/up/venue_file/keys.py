@@ -4,8 +4,6 @@ The texts are Markdown, with links from the root of the repository.  A key with 
 option of the same name means; the command's ``--help`` explains it.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple, get_type_hints
 
 from matchengine.venue.client.arguments import DecimalValue, LimitArguments, RuleArguments

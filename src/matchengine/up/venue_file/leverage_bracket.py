@@ -1,7 +1,5 @@
 """Turns a saved response of Binance's ``leverageBracket`` into the ``brackets`` of a venue file."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from math import ceil
 from pathlib import Path

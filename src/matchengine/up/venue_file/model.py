@@ -3,8 +3,6 @@
 Rules of this file.  A dictionary of settings has only what the file names; all else stays as the cluster has it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple

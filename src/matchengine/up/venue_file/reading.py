@@ -1,7 +1,5 @@
 """Reads a venue file, and finds its mistakes without a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from decimal import Decimal

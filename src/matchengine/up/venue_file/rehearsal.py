@@ -1,7 +1,5 @@
 """Tries what a venue file declares on an exchange of its own, so that the rules are those of the nodes."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 from matchengine.exchange.codec import unpack_definition, unpack_listed

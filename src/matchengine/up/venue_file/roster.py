@@ -5,8 +5,6 @@ also after it has left the roster, and a new name gets only an account that has 
 that looks like a part of a name or like the account is read, or the user is told its name.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

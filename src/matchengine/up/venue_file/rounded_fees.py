@@ -1,7 +1,5 @@
 """Finds the markets of a venue file in which rounding multiplies a fee."""
 
-from __future__ import annotations
-
 from collections import ChainMap
 
 from matchengine.up.venue_file.model import InstrumentEntry, SimulatedFlow, VenueFile

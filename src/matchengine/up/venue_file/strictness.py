@@ -1,7 +1,5 @@
 """Reads the keys ``strict`` of a venue file: that of ``[venue]``, and those of its instruments and contracts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Tables of a TOML file whose values are taken by type, and whose mistakes are named with their lines."""
 
-from __future__ import annotations
-
 import difflib
 import re
 import tomllib

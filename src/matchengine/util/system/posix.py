@@ -1,7 +1,5 @@
 """The calls of Linux and macOS.  Where the two differ, the presence of a call decides."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import errno
@@ -207,7 +205,7 @@ def allow_files() -> None:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    except (ValueError, OSError):  # macOS reports no limit, and may refuse more than its OPEN_MAX
+    except ValueError, OSError:  # macOS reports no limit, and may refuse more than its OPEN_MAX
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (max(max_open_files(), _MACOS_OPEN_MAX), hard))
 

@@ -4,8 +4,6 @@ Rules of this file.  A filter is inherited by all descendants, and cannot be rem
 filtered calls fail.  Any system can import this module.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os
@@ -113,7 +111,7 @@ class SocketFilter:
                 while all(key.fileobj is not stop for key, _ in selector.select()):
                     try:
                         self._decide_next(may_pass)
-                    except (FileNotFoundError, InterruptedError):
+                    except FileNotFoundError, InterruptedError:
                         continue  # a signal has ended the call, or our wait for it
         finally:
             os.close(self._listener)
@@ -126,7 +124,7 @@ class SocketFilter:
             passes = all(map(may_pass, self._calls_in(thread, number, arguments)))
         except PermissionError:
             passes = may_pass(None)
-        except (OSError, ValueError, struct.error):
+        except OSError, ValueError, struct.error:
             passes = False  # the process has ended, or its arguments are invalid
         response = _RESPONSE.pack(identity, 0, _FLAG_CONTINUE) if passes else _RESPONSE.pack(identity, -errno.EACCES, 0)
         self._call("ioctl", self._listener, _NOTIF_SEND, response)

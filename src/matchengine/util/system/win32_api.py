@@ -3,8 +3,6 @@
 Each function raises OSError if it fails.
 """
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The calls of Windows.  ``posix.py`` says what each function does; the docstrings here say how Windows differs."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import errno

@@ -1,7 +1,5 @@
 """An account's own fee rates, in requests and responses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from numbers import Integral
 from typing import Any, Final

@@ -4,8 +4,6 @@ Rules of this file.  The journal has a command as it was sent, and its reports. 
 whether a rule or a limit was refused.  Other commands have no reports, so all are worded as requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from itertools import groupby

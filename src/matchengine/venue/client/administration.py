@@ -4,8 +4,6 @@ Rules of this file.  Each of these commands takes a sequence number of the sessi
 travels on their stream if the leader carries calls, and otherwise as a unary call.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

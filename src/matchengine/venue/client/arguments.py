@@ -1,7 +1,5 @@
 """Arguments of the exchange's clients: terms of orders, rules of instruments, limits of accounts, ids and times."""
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Mapping

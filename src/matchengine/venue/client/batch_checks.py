@@ -1,7 +1,5 @@
 """What a client checks before it sends a batch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

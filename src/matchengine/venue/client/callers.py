@@ -4,8 +4,6 @@ Rules of this file.  The commands of one call stay together, so no others are ex
 the order of commands: the first report of a later caller completes all earlier ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Iterable, Sequence

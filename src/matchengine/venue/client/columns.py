@@ -1,7 +1,5 @@
 """Reports, trades, candles, movements and futures as columns, which are the same in frames and on the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
 from operator import attrgetter

@@ -4,8 +4,6 @@ They come from nodes without a journal, and in the answer to a retry that the le
 A report about an order is full if it has an ``order_qty``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

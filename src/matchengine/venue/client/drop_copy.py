@@ -3,8 +3,6 @@
 Rules of this file.  Only whole log entries are handed on, because another node can go on only behind an entry.
 """
 
-from __future__ import annotations
-
 import logging
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, Mapping

@@ -4,8 +4,6 @@ The exchange rounds each order's fee up to a whole unit of the fee's asset, so t
 not rounded up in a contract, nor in an instrument without assets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from fractions import Fraction

@@ -4,8 +4,6 @@ Rules of this file.  A lookup begins only after the command's response, so it ca
 leader once, and a failure means no warning.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import warnings
@@ -105,7 +103,7 @@ class FeeWarnings:
             if not lookup.is_done:
                 try:
                     await self._read(client, symbol, lookup)
-                except (grpc.RpcError, grpc.aio.BaseError, MatchEngineError):
+                except grpc.RpcError, grpc.aio.BaseError, MatchEngineError:
                     pass
                 except asyncio.CancelledError:
                     # gRPC also raises this when another task closes the client.

@@ -3,8 +3,6 @@
 Packed records that do not fit together raise ValueError.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from functools import cached_property

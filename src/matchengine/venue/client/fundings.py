@@ -4,8 +4,6 @@ They raise TypeError or ValueError for a malformed argument.  With ``consume_inv
 can raise: any other fault goes into the instruction, which ``fund(..., consume_invalid=True)`` then has refused.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from matchengine.v1 import exchange_pb2 as pb

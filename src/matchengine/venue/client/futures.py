@@ -1,7 +1,5 @@
 """The client's commands for perpetual futures, beside orders; docs/reference/futures.md has the rules."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import Any, Final

@@ -5,8 +5,6 @@ neither a beginning nor an id, and then it has ``complete_since``.  Everything e
 has passed ``skip_expired`` and the journal has lost nothing within its retention.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar
 

@@ -5,8 +5,6 @@ machines disagree about it.  A mark has the time at which its probe began, so a 
 older, and never newer.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable

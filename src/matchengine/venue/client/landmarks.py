@@ -9,8 +9,6 @@ A position may lie after its landmark, so a check also makes sure that no record
 of the calls leave as AioRpcError.
 """
 
-from __future__ import annotations
-
 import asyncio
 import zlib
 from collections.abc import AsyncGenerator, Awaitable

@@ -1,7 +1,5 @@
 """Books that follow the exchange, by price and by order."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import aclosing

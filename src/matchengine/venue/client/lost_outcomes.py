@@ -1,7 +1,5 @@
 """What a gateway says when no node has told it the outcome of a request."""
 
-from __future__ import annotations
-
 import logging
 
 from matchengine.errors import UnknownOutcomeError

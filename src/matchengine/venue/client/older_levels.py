@@ -10,8 +10,6 @@ may be the effect of the first execution, so a rejected step still asks for the 
 rejection after a read leaves no report, so its repetition learns only that it was refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Checks a command without sending it: reads its order and its instrument, and applies the reference book's rules."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from decimal import Decimal
 from typing import Final, TypeVar

@@ -1,7 +1,5 @@
 """The stream of a session over binary order entry: packed batches on TCP, without a task for a command."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

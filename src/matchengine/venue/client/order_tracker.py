@@ -1,7 +1,5 @@
 """The open orders of an account.  A full report is complete in itself, so the last one is all there is to keep."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.exchange.full_reports import ReportType

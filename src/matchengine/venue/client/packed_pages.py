@@ -5,8 +5,6 @@ of the latest records are kept, which saves a gateway a fifth of its time for 15
 rows, and must not change them.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from operator import attrgetter
 from typing import Final

@@ -7,8 +7,6 @@ period is a range of the account's sequence.  It begins after the last movement 
 with the last one before ``until``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress

@@ -7,8 +7,6 @@ moves if another node answers first, and fails when it has not been current for 
 a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The tick table of an instrument: the one place in which clients read ``price_steps`` and ``price_digits``."""
 
-from __future__ import annotations
-
 from matchengine.exchange.decimals import parse_price
 from matchengine.exchange.types import MAX_INT64
 from matchengine.v1 import exchange_pb2 as pb

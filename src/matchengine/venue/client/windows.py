@@ -5,8 +5,6 @@ computer sleeps, and the wall clock can be set back.  A request without a window
 doubt, a deadline comes out too early, because a request that is refused can safely be sent again.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The past reports of an account by their sequence, page by page."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.exchange.types import ExecType

@@ -4,8 +4,6 @@ The readers are for :meth:`Journal.read`; with ``in_memory`` they return None in
 the sequence that the engine had before the call, which is above the subscriber's.
 """
 
-from __future__ import annotations
-
 from heapq import merge
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias

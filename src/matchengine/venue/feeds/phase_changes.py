@@ -3,8 +3,6 @@
 They are ordered by the index of their log entry, which is equal on all nodes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 The readers are those of :mod:`matchengine.venue.journal.queries`, and look through what is in memory.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING
 

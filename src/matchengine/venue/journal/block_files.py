@@ -7,8 +7,6 @@ Rules of this file.  A file is written once, under a temporary name.  A checksum
 number of blocks, the file's name and the identity of the journal, so no block is taken for another one.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

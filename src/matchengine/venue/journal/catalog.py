@@ -4,8 +4,6 @@ A catalog is a file with the summaries and the fingerprints of some segments, pa
 segment that is in no catalog is asked itself.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ Each is a function of a view, for :meth:`Journal.read`.  With ``in_memory`` it r
 a file.  It returns at least one record or step if there is one, and stops soon after ``max_bytes``.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

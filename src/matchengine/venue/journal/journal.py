@@ -5,8 +5,6 @@ at a time.  A reader works on a view, which never changes; a file leaves the vie
 Whatever is not in a whole, readable segment is missing, so there is nothing to repair after a crash.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress

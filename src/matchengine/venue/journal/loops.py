@@ -1,7 +1,5 @@
 """What the journal does for each record: compiled if that is built, otherwise in plain Python."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -7,8 +7,6 @@ Rules of this file.  A token counts in the log, never in segments, so it holds o
 ``complete_since`` unless the journal can prove that nothing of it lies in a gap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from struct import Struct
 from typing import Final, Generic, TypeAlias, TypeVar

@@ -10,8 +10,6 @@ The codes 0 to 8 are the number of bytes of the difference (zigzag, little-endia
 15 that the difference is 1 to 6.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from struct import pack

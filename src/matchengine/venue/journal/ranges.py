@@ -1,7 +1,5 @@
 """Sets of log entries, as ranges.  Every result is sorted, and none of its ranges is empty or touches another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple, Protocol, TypeAlias
 

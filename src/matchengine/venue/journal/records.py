@@ -4,8 +4,6 @@ The journal has two columns of packed records.  REPORTS has full reports, in one
 that have no sequence.  BOOKS has one run for each instrument: for each batch a mark, then the batch's book updates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias, TypeVar

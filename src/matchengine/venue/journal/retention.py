@@ -6,8 +6,6 @@ Rules of this file.  The exchange's time may be that of a clock that is ahead, a
 count only from a checkpoint that this time has left behind by a step, and entries are no younger than any later one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from heapq import merge

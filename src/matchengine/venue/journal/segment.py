@@ -1,7 +1,5 @@
 """Consecutive log entries in a file that never changes; docs/specifications/files.md lists its blocks."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

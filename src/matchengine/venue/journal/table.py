@@ -1,7 +1,5 @@
 """Consecutive log entries in memory."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """The queries of journal.proto for trades and candles.  Each is a function of a view, as :mod:`pages` describes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import lru_cache, partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """What a journal has at one moment, for a reader on any thread."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property

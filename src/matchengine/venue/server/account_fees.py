@@ -1,7 +1,5 @@
 """An account's own fee rates as clients write and see them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.codec import pack_batch, pack_setting

@@ -1,7 +1,5 @@
 """What a gateway shows with an account, so that one read has all of it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 from operator import attrgetter

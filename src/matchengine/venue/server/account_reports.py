@@ -1,7 +1,5 @@
 """What clients hear of an account: the reports behind a sequence, a slice at a time."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final
 

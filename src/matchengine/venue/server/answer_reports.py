@@ -1,7 +1,5 @@
 """The reports of a response.  Sessions keep only the first 88 bytes of each, and the journal has the full ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from itertools import islice

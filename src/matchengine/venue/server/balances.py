@@ -1,7 +1,5 @@
 """Assets, balances and the state of funding as clients read them."""
 
-from __future__ import annotations
-
 import heapq
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Rules on packed batches, checked before anything gets into the log."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """What connections for binary order entry ask of a node; ``docs/specifications/protocol.md`` describes the protocol."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A book as messages for those who follow it: the whole book, or what has changed."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise

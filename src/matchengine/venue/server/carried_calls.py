@@ -6,8 +6,6 @@ sequences are on their way already, so a refused call leaves no gap: its sequenc
 answer tells every later leader the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """A new leader's wait for the commands that were committed before its term."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from matchengine.errors import NotLeaderError

@@ -1,7 +1,5 @@
 """The batches of the journal as messages of bounded size, for one subscriber."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar

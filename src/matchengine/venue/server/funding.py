@@ -5,8 +5,6 @@ source, unless the caller has asked for :mod:`.invalid_fundings`.  Such a check 
 is repeated at another leader: assets never change.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple

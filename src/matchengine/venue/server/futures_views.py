@@ -1,7 +1,5 @@
 """Contracts, wallets and positions as clients read them."""
 
-from __future__ import annotations
-
 import heapq
 from typing import TYPE_CHECKING, Final, cast
 

@@ -1,7 +1,5 @@
 """Which instruments a client is told of.  Only a request for all of them walks the delisted ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """What is going on in an instrument: its phase, its rules, and what an auction would do."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextvars import Context

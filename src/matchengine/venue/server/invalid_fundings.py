@@ -8,8 +8,6 @@ Rules of this file.  Only an unknown asset can become valid, and then the leader
 request than before.  So a repeat is recognized after its execution, by the request that the exchange remembers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Final

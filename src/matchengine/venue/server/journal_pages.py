@@ -1,7 +1,5 @@
 """Queries of the journal: from their messages to the store's, and from its packed rows to pages."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """What a node does for its journal in the background, and what it tells operators and auditors about it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 They are not in the log, because a request without a signature renews them.  Gateways send them to every node instead.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tells the operator when the cluster's feature level keeps a node on the reference book."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """What an exchange uses up and never gets back, as metrics and ``cluster status`` show it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from matchengine.exchange.assets import max_assets

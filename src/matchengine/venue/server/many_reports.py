@@ -1,7 +1,5 @@
 """One stream with the reports of many accounts, for a gateway and its clients."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from contextlib import ExitStack, suppress

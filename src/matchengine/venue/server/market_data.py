@@ -1,7 +1,5 @@
 """The MarketData service: linearizable reads of the books, from any node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext

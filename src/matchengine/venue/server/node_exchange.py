@@ -1,7 +1,5 @@
 """The matching engine behind a node of an exchange."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import TYPE_CHECKING, Final

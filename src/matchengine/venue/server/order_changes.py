@@ -1,7 +1,5 @@
 """A book by order as messages: all orders in the order in which they trade, or each change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final, TypeAlias
 

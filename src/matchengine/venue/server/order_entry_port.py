@@ -1,7 +1,5 @@
 """The TCP port for binary order entry: :mod:`matchengine.replication.ingress.order_connection` on asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

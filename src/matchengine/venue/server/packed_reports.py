@@ -1,7 +1,5 @@
 """Full reports as records, with the instruments and assets that a client needs to translate them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from matchengine.exchange.full_reports import unpack_full_report

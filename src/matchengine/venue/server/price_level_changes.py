@@ -1,7 +1,5 @@
 """A book by price as messages: all levels, or those that have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from typing import TYPE_CHECKING, Final, TypeAlias

@@ -1,7 +1,5 @@
 """The table of a batch that has the requests of many clients of a gateway, and the statuses in its answer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

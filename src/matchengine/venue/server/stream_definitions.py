@@ -1,7 +1,5 @@
 """The instruments and assets that a stream of packed batches defines for its client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

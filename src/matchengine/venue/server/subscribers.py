@@ -1,7 +1,5 @@
 """The subscribers of a node: each is a position in the journal, and waits until there is something behind it."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

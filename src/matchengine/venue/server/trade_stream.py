@@ -1,7 +1,5 @@
 """The trades of an instrument as messages for one subscriber, packed or typed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Checks, reads and shortens the answers of the exchange."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Values that operators write: names, and messages whose fields stand for numbers, such as rules and limits."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import IntEnum
 from typing import Any, Final, Generic, TypeVar

@@ -1,7 +1,5 @@
 """Lets orders come first: limits the time that a node spends on those who read from it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator

@@ -47,7 +47,7 @@ class Scalper:
             if error.code == 400 and json.load(error)["code"] == -1021:
                 self.offset = self.read("time")["serverTime"] - time.time() * 1000
             return error.code, None
-        except (OSError, ValueError, http.client.HTTPException):
+        except OSError, ValueError, http.client.HTTPException:
             return 503, None
 
     def read(self, path):

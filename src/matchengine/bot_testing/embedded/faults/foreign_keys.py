@@ -5,8 +5,6 @@ Instead, the proxy replaces a key that the venue does not know, and signs the re
 signature, and keeps neither that nor the bot's key.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from pathlib import Path
@@ -91,7 +89,7 @@ class ForeignKeys:
             request: Any = _decode(text)
             parameters = request["params"]
             substitutes = self._substitutes_for(parameters["apiKey"])
-        except (msgspec.DecodeError, LookupError, TypeError):
+        except msgspec.DecodeError, LookupError, TypeError:
             return text
         if substitutes is None:
             return text

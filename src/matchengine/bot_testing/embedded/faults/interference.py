@@ -1,7 +1,5 @@
 """What the proxy does to a bot's requests and connections, by REST and WebSocket alike, and its record of them."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

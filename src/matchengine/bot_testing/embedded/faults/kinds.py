@@ -1,7 +1,5 @@
 """The kinds of faults, and their strengths."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

@@ -3,8 +3,6 @@
 Rules of this file.  Other files of the faults and of the drill ask what a request does, and never compare its path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache

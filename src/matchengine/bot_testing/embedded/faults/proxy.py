@@ -1,7 +1,5 @@
 """The server between a bot and the web gateway.  It carries REST and WebSockets; :class:`Interference` decides."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

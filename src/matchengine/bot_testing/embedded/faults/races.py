@@ -1,7 +1,5 @@
 """Fills the order that a cancel or an amendment names, while the proxy holds that request back."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from matchengine.bot_testing.embedded.faults.products import FUTURES

@@ -1,7 +1,5 @@
 """The proxy's record of what a bot has asked and what it was told.  Times are in seconds since the epoch."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
@@ -280,7 +278,7 @@ def list_in(text: str) -> list[object]:
     """The elements of a parameter that is a list in JSON; empty if it is none."""
     try:
         return msgspec.json.decode(text, type=list[object])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return []
 
 

@@ -1,7 +1,5 @@
 """The state of the page and of the operator's methods."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from matchengine.gateways.web.desk.cluster_watch import ClusterWatch

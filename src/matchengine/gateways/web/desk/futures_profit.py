@@ -6,8 +6,6 @@ opened below the level PROFIT_TOTALS.  Then they come from the journal, and coun
 so a transfer between the two reads changes no profit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import aclosing
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The markets of a ranking, delisted ones included, and the prices at which positions in them count."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Collection, Sequence
 from decimal import Decimal
@@ -40,7 +38,7 @@ async def mark_of(reader: ExchangeReader, status: pb.InstrumentStatusResponse, *
 async def _mark_from_journal(reader: ExchangeReader, symbol: str, last_price: str) -> Mark:
     try:
         page = await reader.past_trades(symbol, newest=True, limit=_MARK_TRADES)
-    except (GapError, RefusedError):
+    except GapError, RefusedError:
         return Mark(last_price, "they are no longer in the journal, so its mark is its last price")
     trades = sorted((each for each in page.trades if not each.busted), key=lambda each: Decimal(each.price))
     volumes = [*accumulate(Decimal(each.quantity) for each in trades)]

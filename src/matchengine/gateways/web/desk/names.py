@@ -6,8 +6,6 @@ Rules of this file.  No two accounts have the same name.  A name can be replaced
 accounts without a name to new people.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterable, Mapping
 from pathlib import Path

@@ -6,8 +6,6 @@ Every action can be repeated: it sets a state, or its parameters name it.  A cli
 because a resend could undo a later action.  Nothing is sent before all parameters are read.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections import defaultdict

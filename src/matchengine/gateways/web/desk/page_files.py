@@ -1,7 +1,5 @@
 """The files of the page, and the limits that a browser enforces for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from importlib.resources import files
 from importlib.resources.abc import Traversable

@@ -3,8 +3,6 @@
 See docs/specifications/page-routes.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

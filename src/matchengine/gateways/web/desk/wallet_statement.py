@@ -4,8 +4,6 @@ Rules of this file.  The parts always add up to the balance: the reports count e
 what the journal no longer has is a part of its own.  Each report is read once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from dataclasses import dataclass, field

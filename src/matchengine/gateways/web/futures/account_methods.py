@@ -1,7 +1,5 @@
 """Methods that read an account's futures wallet, its positions and its settings."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The errors of Binance's futures for the exchange's reasons."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, TypeAlias
 

@@ -1,7 +1,5 @@
 """The state of futures at the gateway: feeds, listen keys, and what a strict gateway counts."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from math import ceil

@@ -1,7 +1,5 @@
 """Reads the lists of an account's past.  The journal cannot select their rows, so each is made of whole pages."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing
 from functools import partial

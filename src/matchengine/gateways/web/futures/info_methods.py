@@ -1,7 +1,5 @@
 """Methods that tell the terms and the market data of contracts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from decimal import Decimal

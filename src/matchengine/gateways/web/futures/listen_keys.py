@@ -10,8 +10,6 @@ A listen key names its account and is signed with its API key.  If all have rest
 adopted: its client would otherwise hear nothing until its next renewal fails.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 from collections.abc import Awaitable, Callable

@@ -4,8 +4,6 @@ The exchange keeps no history of a mark.  The file has a record for each minute 
 of their times.  A part of a record at its end, as after a crash, does not count.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """The feeds of contracts: those of the spot market with the events of Binance's futures, and the marks."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

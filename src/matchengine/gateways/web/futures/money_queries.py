@@ -1,7 +1,5 @@
 """Methods that read what has changed an account's futures wallet: fills, income, transfers and moved margin."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from functools import partial

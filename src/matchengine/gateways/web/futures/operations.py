@@ -4,8 +4,6 @@ After its method, a row has its weight at Binance, and its meaning for faults an
 also a method of the WebSocket API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Orders, conditional orders and fills in contracts as JSON.  Each is made of full reports."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any, Final
 

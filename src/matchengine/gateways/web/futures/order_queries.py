@@ -1,7 +1,5 @@
 """Methods that read an account's orders in contracts, and its conditional orders."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import pairwise
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Requests for orders in contracts, translated to commands of the exchange."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from typing import Final

@@ -4,8 +4,6 @@ Rules of this file.  A usual order passes by the marks that the gateway follows,
 by them: an order that may fail is judged by a read.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final
 

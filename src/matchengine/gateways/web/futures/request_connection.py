@@ -1,7 +1,5 @@
 """The WebSocket API of futures at ``/ws-fapi/v1``.  Unlike spot's, it carries no events."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Methods that change an account's settings, move its margin, and open its user data stream."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

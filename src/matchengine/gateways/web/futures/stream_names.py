@@ -1,7 +1,5 @@
 """Names of the streams of Binance's futures, and the paths under which they are served."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

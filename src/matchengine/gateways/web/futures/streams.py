@@ -1,7 +1,5 @@
 """Connections for the streams of futures: under their own paths, and under those that they share with spot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

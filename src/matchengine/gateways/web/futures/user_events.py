@@ -1,7 +1,5 @@
 """The events of the user data stream for the reports about contracts and the futures wallet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """An account's user data stream in futures.  The name of a stream is a listen key, and after an ``@`` its events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

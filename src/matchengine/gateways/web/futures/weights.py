@@ -1,7 +1,5 @@
 """The weight limit of Binance's futures, which is apart from spot's, and the weights that depend on the rows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

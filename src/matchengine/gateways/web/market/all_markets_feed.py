@@ -4,8 +4,6 @@ Rules of this file.  The feed subscribes to no market.  Each second, one read sh
 those are read further.  A window is added up again only after a trade, or when its start moves to the next minute.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias

@@ -1,7 +1,5 @@
 """Feeds whose streams are as slow as Binance's, and tell a new subscriber no more than those do."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Candles of a market: their intervals, and the sums of their trades."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from decimal import Decimal

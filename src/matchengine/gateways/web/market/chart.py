@@ -4,8 +4,6 @@ Rules of this file.  A chart has every trade up to ``last`` whose time is not be
 candle of its time, even if that is closed, as after a repair of the exchange's time.  No trade is added twice.
 """
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable

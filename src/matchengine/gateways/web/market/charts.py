@@ -5,8 +5,6 @@ its last trade, unchanged.  Requests take no lock, so a chart may have moved on 
 read from :class:`MarketHistory`.
 """
 
-from __future__ import annotations
-
 import time
 from collections import OrderedDict
 from contextlib import suppress

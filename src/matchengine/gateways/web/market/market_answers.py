@@ -1,7 +1,5 @@
 """Books, trades and candles as JSON, in answers and in streams."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
 from typing import Any, Final, TypeAlias

@@ -1,7 +1,5 @@
 """The markets as the gateway knows them: their symbols, and the feeds and the history of books and trades."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Sequence

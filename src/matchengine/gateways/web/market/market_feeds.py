@@ -8,8 +8,6 @@ snapshot may be from any of those moments.  A whole book does not tell which lev
 reaches back across one, and the stream is interrupted there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

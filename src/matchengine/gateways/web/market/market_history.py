@@ -6,8 +6,6 @@ are read again unless it still has the same sequence.  Only after a repair of th
 lack trades, for up to a minute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import defaultdict

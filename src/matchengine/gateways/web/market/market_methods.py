@@ -1,7 +1,5 @@
 """Methods that read books, trades, candles and tickers, for any product."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence
@@ -63,7 +61,7 @@ async def system_status(product: Product, _call: Call) -> dict[str, Any]:
     """Whether the cluster answers."""
     try:
         await asyncio.wait_for(product.market_data.symbols(), TIMEOUT_S)
-    except (MatchEngineError, TimeoutError):
+    except MatchEngineError, TimeoutError:
         return {"status": 1, "msg": "system_maintenance"}
     return {"status": 0, "msg": "normal"}
 

@@ -1,7 +1,5 @@
 """Connections for market streams: ``/ws/…`` with plain events, ``/stream?streams=…`` with named ones."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Sums of a market's recent trades: tickers over a window of time, and the average price."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Instruments as the markets that clients of Binance know: two assets, a status, and filters."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final
 

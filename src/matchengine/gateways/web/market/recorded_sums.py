@@ -5,8 +5,6 @@ the flow has closed, in the order of their times.  A record has the totals so fa
 part of a record at the end, as after a crash, does not count.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from bisect import bisect_left

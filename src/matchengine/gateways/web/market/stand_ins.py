@@ -6,8 +6,6 @@ Rules of this file.  A stand-in is never traded as a pair.  It is found by its n
 lists of all markets have it only at a venue without pairs: a spot bot may trade whatever it finds in them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from matchengine.gateways.web.market.markets import futures_name, is_perpetual, is_spot

@@ -1,7 +1,5 @@
 """Names of market streams, such as ``acme@depth@100ms``."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The tickers and the average price of one market, read once a second.  They need none of its single trades."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

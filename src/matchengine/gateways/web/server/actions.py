@@ -1,7 +1,5 @@
 """What a route means to faults and drills."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

@@ -1,7 +1,5 @@
 """Errors as Binance's clients know them: a code, a text that some of them compare, and the status of HTTP."""
 
-from __future__ import annotations
-
 from typing import Final
 
 

@@ -1,7 +1,5 @@
 """The product that a client of streams means, if it has called the gateway by one of Binance's host names."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

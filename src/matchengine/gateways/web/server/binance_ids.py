@@ -4,8 +4,6 @@ Rules of this file.  An id is shown with a constant added, so all gateways agree
 No other file knows these constants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from copy import copy
 from typing import Any, Final, NamedTuple, TypeVar

@@ -1,7 +1,5 @@
 """Requests that other gateways answer, and that Binance refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final

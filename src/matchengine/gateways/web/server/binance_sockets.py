@@ -1,7 +1,5 @@
 """Binance's rules for WebSockets: how often a client may connect and send, its pongs, and the end after a day."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from itertools import count

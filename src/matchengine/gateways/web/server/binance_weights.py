@@ -4,8 +4,6 @@ Rules of this file.  A request counts before its signature is checked, and also 
 ``UNCOUNTED`` is never refused: the routes that Binance lacks, and ``/sapi``, which has separate limits there.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext

@@ -1,7 +1,5 @@
 """A request, by REST or by WebSocket."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from hashlib import blake2b
 from math import inf

@@ -1,7 +1,5 @@
 """The market's time at the gateway, and how it relates to the times with which clients sign."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from collections import OrderedDict

@@ -7,8 +7,6 @@ Rules of this file.  Each write has whole frames only, because aiohttp writes pi
 A gateway that stops answers every request that it has begun: with its result, or when the time is up with an error.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from abc import ABC, abstractmethod
@@ -279,5 +277,5 @@ def parse_request(text: str) -> dict[str, Any]:
     """A request as JSON; ApiError for anything else.  Numbers with decimals are texts, as they were written."""
     try:
         return _REQUESTS.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         raise ApiError(-1000, "Invalid JSON: expected an object.") from None

@@ -3,8 +3,6 @@
 A protocol of asyncio stands before that of aiohttp and keeps them, so only the public interfaces of both are used.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

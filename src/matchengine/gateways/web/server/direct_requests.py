@@ -1,7 +1,5 @@
 """Lets another HTTP server of the same event loop pass requests to the gateway, without a connection between them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """What a venue can tell its gateway about the time before a market's first trade."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from matchengine.v1.futures_pb2 import Contract, PastFunding

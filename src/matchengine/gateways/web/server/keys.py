@@ -4,8 +4,6 @@ The secrets are in it as they are, because a signature cannot be checked without
 The file is a list of records, each with its format version, so older gateways can share it until a key needs more.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

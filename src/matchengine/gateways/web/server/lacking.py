@@ -5,8 +5,6 @@ would change a bot that is right.  What Binance refuses too keeps Binance's erro
 for a route or a method that is listed here.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.gateways.web.server.api_errors import ApiError, unsupported

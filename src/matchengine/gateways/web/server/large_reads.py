@@ -4,8 +4,6 @@ Rules of this file.  The gateway has one thread, and an order waits at each of i
 then.  So only a few large reads of a client run at a time.  The others wait, and count as requests in flight.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -5,8 +5,6 @@ refused here has had no effect.  Weight is counted as at Binance, for each minut
 keeps to the announced limit is never refused for its weight.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

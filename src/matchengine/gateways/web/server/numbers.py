@@ -1,7 +1,5 @@
 """Sums of decimal strings, and the numbers and times of Binance's interface."""
 
-from __future__ import annotations
-
 from decimal import Context, Decimal
 from functools import lru_cache, reduce
 from typing import Final

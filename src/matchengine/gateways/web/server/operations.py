@@ -1,7 +1,5 @@
 """A method of the interface, and the steps that every request takes before it: signature, window, limits and turn."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence

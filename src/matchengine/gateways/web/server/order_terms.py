@@ -1,7 +1,5 @@
 """The words for orders that are the same in all of Binance's products."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from matchengine.gateways.web.server.api_errors import ApiError, wrong

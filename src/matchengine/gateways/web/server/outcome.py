@@ -1,7 +1,5 @@
 """The status and the body with which a request ends, whatever happens to it."""
 
-from __future__ import annotations
-
 import logging
 from http import HTTPStatus
 from math import ceil

@@ -5,8 +5,6 @@ key is no secret, so a request counts for a key only with a signature.  A page u
 meets it.  Any program can pass for a page, so a page has a fixed limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Which rows of a list a request asks for, by Binance's conventions, and the pages of the journal that have them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager

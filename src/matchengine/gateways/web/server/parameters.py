@@ -1,7 +1,5 @@
 """The parameters of a request, read one by one as the types that a method needs."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import ItemsView, Mapping

@@ -1,7 +1,5 @@
 """Follows the reports of accounts for a product's user data streams, all through one stream of a node."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import aclosing

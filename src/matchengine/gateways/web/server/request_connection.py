@@ -4,8 +4,6 @@ Rules of this file.  Requests begin in the order in which they came, and a logon
 waits.  So a client need not wait for its answer before it sends the next request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """What all products of the gateway share: its settings, its connections to the cluster, and its limits."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -5,8 +5,6 @@ why.  A reader moves from node to node by itself, and fails only when it is cut 
 failover interrupts nobody.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

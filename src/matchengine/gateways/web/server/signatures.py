@@ -6,8 +6,6 @@ the future.  Signatures are compared in constant time, and no error has a part o
 The package ``cryptography`` is imported where it is needed, because commands that lack it handle keys too.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re
@@ -118,7 +116,7 @@ def has_signed(key: ApiKey, payload: str, signature: str) -> bool:
 
     try:
         _load(key.public_key).verify(base64.b64decode(signature, validate=True), payload.encode())
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True
 

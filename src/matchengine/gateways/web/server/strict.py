@@ -1,7 +1,5 @@
 """The rules of a strict gateway, which refuses what Binance refuses.  The file drill.toml has today's price band."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -6,8 +6,6 @@ nobody waits until its refusal is logged.  Any other request has its turn until 
 task.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from matchengine.gateways.web.server.order_session import before_sending

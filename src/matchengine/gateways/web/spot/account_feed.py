@@ -1,7 +1,5 @@
 """The events of an account's user data stream in the spot market."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Methods that read an account: its orders, its fills and its balances."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

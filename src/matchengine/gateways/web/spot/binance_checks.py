@@ -4,8 +4,6 @@ Rules of this file.  Without that setting, no function here has an effect.  A ch
 earlier requests first.  Another account can still change the book between the read and the command.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ Rules of this file.  Each method about orders names the form of its response wit
 the JSON of :mod:`.order_answers` and returns a changed copy, as the last step before a client gets it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeAlias, TypeVar

@@ -5,8 +5,6 @@ gateways agree on it.  An id that the caller has chosen is known only to this ga
 the cancel, so that no event can come first.  Without that note, the cancel has the generated id.
 """
 
-from __future__ import annotations
-
 import re
 from collections import OrderedDict
 from collections.abc import Iterable

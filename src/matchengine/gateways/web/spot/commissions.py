@@ -1,7 +1,5 @@
 """Fee rates in the forms that Binance has for them.  There are no taxes, discounts, or rates by side."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final

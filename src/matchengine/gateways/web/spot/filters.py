@@ -5,8 +5,6 @@ check.  A strict gateway runs them all, but for those of open orders, which it s
 announces only the filters that the exchange itself enforces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Methods that tell the terms on which the spot market trades: its symbols, filters, fees and limits."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

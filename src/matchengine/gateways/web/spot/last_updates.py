@@ -4,8 +4,6 @@ An order that was updated in a period was either entered in it, or is older and 
 start needs nothing from before that start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from functools import partial

@@ -3,8 +3,6 @@
 After its method, a row has its weight at Binance, and its meaning for faults and drills.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Orders, lists and fills as JSON, in answers and in the user data stream.  Each is made of full reports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from decimal import Decimal
 from typing import Any, Final, NamedTuple

@@ -6,8 +6,6 @@ the journal before an order is refused, and otherwise only now and then.  They c
 reports, so a fill never earns credit for a later order.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Methods for order lists, which :mod:`.order_lists` describes.  The rules of :mod:`.order_commands` hold here."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Mapping, Sequence

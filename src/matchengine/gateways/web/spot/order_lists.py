@@ -5,8 +5,6 @@ names the first as its partner.  The list has the order id of the stop, and the 
 So only a stop order needs a read to tell whether it is in a list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

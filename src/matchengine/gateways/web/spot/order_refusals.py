@@ -5,8 +5,6 @@ open orders are conditions of its command.  Nothing is refused by what is follow
 the account's earlier requests, and is judged by reads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Requests for orders, translated to commands of the exchange."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final

@@ -1,7 +1,5 @@
 """Spot's WebSocket API at ``/ws-api/v3``, which also carries the user data stream."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
 from typing import Any, Final, NamedTuple

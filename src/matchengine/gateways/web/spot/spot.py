@@ -1,7 +1,5 @@
 """The state of the spot market at the gateway: the feeds of accounts, and what a strict gateway counts and follows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from functools import partial

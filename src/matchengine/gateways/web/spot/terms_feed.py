@@ -5,8 +5,6 @@ the market has had since the feed has read the trades of the last minutes.  The 
 only, so the trades are read again for each new day.  A feed that is not current says so, and requests read instead.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from contextlib import aclosing

@@ -3,8 +3,6 @@
 No key can deposit or withdraw: the operator moves all money.
 """
 
-from __future__ import annotations
-
 import asyncio
 from decimal import Decimal
 from typing import Any, Final

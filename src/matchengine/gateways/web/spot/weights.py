@@ -1,7 +1,5 @@
 """The weights of Binance's spot market that depend on parameters, or that belong to no route."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from matchengine.gateways.web.server.binance_weights import Values, Weight

@@ -1,7 +1,5 @@
 """The bridge's sockets, its control connection, and the translation of the status that the Raft process reports."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -3,8 +3,6 @@
 ``u32 length of what follows | u8 kind | body``, all numbers little-endian.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum, StrEnum
 from struct import Struct

@@ -1,7 +1,5 @@
 """The node's side of the gate that keeps requests of peers from Raft (``gate.go``), for the rules about lost disks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -6,8 +6,6 @@ Rules of this file: the methods of the worker's side block and run on the worker
 A receiver accepts a snapshot only after its END frame, whose number of bytes must match.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """The data directory of a node on this backend."""
 
-from __future__ import annotations
-
 import re
 import time
 from pathlib import Path

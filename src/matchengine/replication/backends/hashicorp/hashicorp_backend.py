@@ -3,8 +3,6 @@
 Rules of this file: committed entries arrive once each and without gaps; otherwise the node stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """The files that this process has to write again after a loss.  The Raft process watches its own: ``loss_watch.go``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Rules of this file: a result waits here until the Raft process reports the index
 order of their indexes.  Results are kept only while a command of this node is pending.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from typing import Final

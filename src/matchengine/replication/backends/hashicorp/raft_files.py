@@ -1,7 +1,5 @@
 """The files of HashiCorp Raft while it does not run.  Only its binary knows their format: see ``files.go``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds, starts and ends the process that runs HashiCorp Raft, with a watchdog for its messages."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Writes to the disk on a separate thread, in order and with one sync for all queued writes."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Measures the requests to peers, for a node with a metrics port: about a microsecond for each request."""
 
-from __future__ import annotations
-
 from time import perf_counter_ns
 
 from matchengine.replication.contracts.backend import PeerTraffic

@@ -1,7 +1,5 @@
 """The storage of the native backend under a watch for lost files."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from matchengine.replication.backends.loss_watch import LossWatch

@@ -1,7 +1,5 @@
 """Fetches a backup from a running cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress

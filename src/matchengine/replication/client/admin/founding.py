@@ -4,8 +4,6 @@ Rules of this file.  A cluster is founded only if every node of the list says th
 already be in a cluster.  The founder is always the first of the sorted list, so two callers cannot found two clusters.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ A voter with an empty log raises the size of a majority, but cannot help to form
 nothing would be committed until a fourth one has caught up.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from math import inf
@@ -154,7 +152,7 @@ class Joining:
     async def _withdraw(self) -> None:
         try:
             await self._admin.remove_server(self._leader, self._id)
-        except (grpc.aio.AioRpcError, MatchEngineError):
+        except grpc.aio.AioRpcError, MatchEngineError:
             self._on_progress(f"{self._id} may still be a member; `matchengine member remove {self._id}` removes it")
         else:
             self._on_progress(f"{self._id} was removed again")

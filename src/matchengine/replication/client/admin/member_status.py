@@ -1,7 +1,5 @@
 """The status of all nodes of a cluster, including HashiCorp Raft's, and whether their states agree."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

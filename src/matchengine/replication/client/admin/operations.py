@@ -1,7 +1,5 @@
 """Administration of a cluster: its members, sessions and feature levels, and the status of each node."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -7,8 +7,6 @@ with the same sequences.  An answer in slices continues there at the position th
 the same bytes.  There is no IO and no clock, so the simulator runs this code.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sized
 from enum import Enum

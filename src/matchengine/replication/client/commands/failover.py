@@ -16,8 +16,6 @@ so the simulator runs the same code.
 Each change of state begins an attempt, and callbacks of earlier attempts are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final, Generic, TypeVar

@@ -1,7 +1,5 @@
 """The stream of a session over gRPC."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar

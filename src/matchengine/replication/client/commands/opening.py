@@ -4,8 +4,6 @@ Rules of this file.  One attempt runs at a time, in a task of its own, so a call
 callers continue in the order of their calls.  A failure is not remembered: the next caller begins another attempt.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

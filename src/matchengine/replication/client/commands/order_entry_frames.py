@@ -3,8 +3,6 @@
 The simulator runs the same code on its own network.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, Protocol
 
 from matchengine.replication.client.commands.command_queue import CommandQueue

@@ -21,8 +21,6 @@ Rule of this file.  No command gets a sequence number before the first session i
 then has no effect, and a failed attempt to open can start over.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

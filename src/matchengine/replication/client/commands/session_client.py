@@ -1,7 +1,5 @@
 """What all clients with a session have in common: their connections, their opening and closing, and their calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from math import inf

@@ -1,7 +1,5 @@
 """The slots of a session's window, each of which holds one unanswered command or one batch of them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from math import inf

@@ -1,7 +1,5 @@
 """A queued command as its caller sees it: how the service's messages become its result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, Generic, Protocol, TypeVar

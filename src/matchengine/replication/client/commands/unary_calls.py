@@ -3,8 +3,6 @@
 Such a call is made when its command is first in the queue; :mod:`client.commands.command_queue` judges each attempt.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Protocol, cast
 

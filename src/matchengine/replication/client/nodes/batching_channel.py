@@ -5,8 +5,6 @@ batch has the reads that began in one turn of the loop, or while the previous ba
 until its stream ends, so a stream with an abandoned read ends as soon as no caller waits for the stream's results.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -4,8 +4,6 @@ A plain gRPC channel reaches the leader by health checks, with :func:`channel_ta
 works with every node that reports leadership in the health service, HashiCorp Raft's included.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

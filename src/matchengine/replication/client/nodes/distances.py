@@ -5,8 +5,6 @@ distant only if even its fastest recent call is clearly slower than the usual ca
 widens the choice of nodes, and does not narrow it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

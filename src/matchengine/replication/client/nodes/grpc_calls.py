@@ -1,7 +1,5 @@
 """The calls and timers of the client's logic, on gRPC and asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -6,8 +6,6 @@ member, and none goes to another cluster.  Surveys run in the background, and on
 Reads and streams spread only over the nearest nodes that can serve them, and the other nodes are a fallback.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -4,8 +4,6 @@ It also asks the leader that a node names, so one correct address is enough.  Th
 clock, so the simulator runs the same code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

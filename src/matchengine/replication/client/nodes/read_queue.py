@@ -4,8 +4,6 @@ Rules of this file.  Each read ends once: with its result, at its deadline, or w
 a result that comes after its deadline reaches no other read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import islice

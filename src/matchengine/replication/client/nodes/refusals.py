@@ -1,7 +1,5 @@
 """The errors for calls that no node would serve.  Subclasses let callers tell the reasons for a refusal apart."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import grpc

@@ -3,8 +3,6 @@
 Rules of this file.  Each node is polled separately, so a hung node does not delay the responses of the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Logs that a client waits for a cluster that has not answered yet; the command line shows it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Generator, Sequence

@@ -5,8 +5,6 @@ round asks every node once.  A read is given up when the cluster has shown no si
 earlier.  A gap is accepted only if every other node has one too, or keeps failing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ stream is abandoned unless its node regularly confirms that it is up to date, ev
 counts from the last confirmation.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable
 from functools import partial
