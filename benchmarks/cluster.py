@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from subprocess import PIPE, Popen
-from typing import TypeVar
 
 import psutil
 
@@ -35,7 +34,6 @@ GO_PROGRAMS = ROOT / "build" / "engine"
 NEEDS_GO = "needs Go"
 BACKENDS = {"native backend": ClusterEngine.MATCHENGINE, "HashiCorp backend": ClusterEngine.HASHICORP}
 Rows = AsyncIterator[tuple[str, Result]]
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -73,7 +71,7 @@ class Plan:
         book, batches = deep_flow(self.resting_orders) if name == DEEP else ([], self.flow.batches[name])
         return settings() + book, batches
 
-    def in_turn(self, rivals: Iterable[T]) -> list[T]:
+    def in_turn[T](self, rivals: Iterable[T]) -> list[T]:
         """The rivals in the order of this round.  It is reversed in even rounds, so that none always runs first."""
         return [*rivals][:: 1 if self.round % 2 else -1]
 

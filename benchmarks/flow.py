@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from functools import cache, partial
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -46,7 +45,6 @@ PREVENT_SELF_TRADE = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
 _LONE_MESSAGES = 50_000
 _FUTURES_BATCHES = 20
 
-_T = TypeVar("_T")
 limit_order = partial(
     CommandRecord, CommandType.NEW, ord_type=OrdType.LIMIT, time_in_force=TimeInForce.GTC, instrument=1, account=1
 )
@@ -69,7 +67,7 @@ def full_flow(data: Path) -> Flow:
     return kept("generated", lambda: generated_flow(1_000_000))
 
 
-def kept(name: str, make: Callable[[], _T]) -> _T:
+def kept[T](name: str, make: Callable[[], T]) -> T:
     """A flow takes many seconds to make, so it is kept in build/ until the code of the flows changes."""
     digest = hashlib.sha256(b"".join(map(Path.read_bytes, sorted(Path(__file__).parent.glob("*flow.py"))))).digest()
     path = ROOT / "build" / "flows" / name

@@ -4,13 +4,10 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from benchmarks.releases import Release
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
-
-P = TypeVar("P", bound=asyncio.Protocol)
 
 
 @dataclass
@@ -21,7 +18,7 @@ class Gateway:
     address: str
     transports: list[asyncio.Transport] = field(default_factory=list)
 
-    async def connect(self, protocol: Callable[[], P]) -> P:
+    async def connect[P: asyncio.Protocol](self, protocol: Callable[[], P]) -> P:
         """A new connection, as soon as the gateway listens."""
         while self.process.running:
             try:

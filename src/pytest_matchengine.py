@@ -94,7 +94,7 @@ def _venue_class(fixture: str) -> type[Venue]:
 
 # The older kind of wrapper, because a project's pluggy may not know the newer one.
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     """Add the bot's requests to the report of a failed test, for each of its fixtures that is a venue."""
     report = (yield).get_result()
     module = sys.modules.get("matchengine.bot_testing.venue")

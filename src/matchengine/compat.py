@@ -16,11 +16,9 @@ from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
 from itertools import chain
 from types import FrameType, ModuleType, SimpleNamespace
-from typing import Annotated, Any, Final, TypeVar, cast
+from typing import Annotated, Any, Final, cast
 
 import msgspec
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 #: Old places and their successors: ``module``, with its names and submodules, or ``module:name``.  The longest counts.
 #: A module that is gone needs no file.  One that stays but has lost names or submodules calls :func:`keep_moved`.
@@ -562,13 +560,13 @@ def workload_command(workload: Any) -> Callable[..., bytes]:
     return command
 
 
-def without_known(command: F) -> F:
+def without_known[F: Callable[..., Any]](command: F) -> F:
     """Let callers leave ``known`` out.  Type checkers would demand a default in the source of all workloads."""
     command.__defaults__ = (None,)
     return command
 
 
-def old_flags(command: F) -> F:
+def old_flags[F: Callable[..., Any]](command: F) -> F:
     """``command`` with its :data:`FLAGS`, which its help does not show."""
     flags, signature = FLAGS[command.__name__], inspect.signature(command)
 

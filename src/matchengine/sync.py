@@ -14,7 +14,7 @@ from concurrent.futures import CancelledError, Future
 from contextlib import ExitStack, contextmanager, suppress
 from copy import copy
 from functools import wraps
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
+from typing import Any, Concatenate, Self, cast
 
 from matchengine.replication.client import client as machine
 from matchengine.replication.client.blocking import BlockingClient
@@ -24,25 +24,20 @@ from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, T
 from matchengine.replication.machines.machine import Machine
 from matchengine.store.blocking import Lease, StoreClient
 from matchengine.v1 import exchange_pb2
+from matchengine.v1.journal_pb2 import CandlePage, MovementPage, ReportPage, TradePage
 from matchengine.venue.client import exchange, feeds
 from matchengine.venue.client.fee_warnings import collect_fee_warnings, warn_caller
 from matchengine.venue.client.feed_batches import ReportBatch
-from matchengine.venue.client.journal_queries import AnyPage, next_after
+from matchengine.venue.client.journal_queries import next_after
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "Lease", "MachineClient", "StoreClient"]
 
-C = TypeVar("C")
-A = TypeVar("A")
-R = TypeVar("R")
-T = TypeVar("T")
-P = ParamSpec("P")
-S = TypeVar("S", bound=SessionClient[Any, Any])
 
 _blocking = BlockingClient.calling
 _iterating = BlockingClient.iterating
 
 
-def _blocking_with_warnings(
+def _blocking_with_warnings[**P, T](
     method: Callable[Concatenate[exchange.ExchangeClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingClient[exchange.ExchangeClient], P], T]:
     """Like ``_blocking``, but warns of fees on the caller's thread, because only that has the caller's line."""
@@ -61,7 +56,7 @@ def _blocking_with_warnings(
     return call
 
 
-class _BlockingSession(BlockingClient[S], Generic[S, C, A]):
+class _BlockingSession[S: SessionClient[Any, Any], C, A](BlockingClient[S]):
     """What clients with a session share."""
 
     _connects_itself = True
@@ -85,7 +80,7 @@ class _BlockingSession(BlockingClient[S], Generic[S, C, A]):
 
     def slices(self, command: C) -> Iterator[A]:
         """Send one command and yield its response in slices as they arrive."""
-        return self._iterate(cast("AsyncGenerator[A, None]", self._client.slices(command)))
+        return self._iterate(cast("AsyncGenerator[A]", self._client.slices(command)))
 
 
 class Client(_BlockingSession[machine.Client, bytes, bytes]):
@@ -110,7 +105,7 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
     watch = _iterating(machine.Client.watch)
 
 
-class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
+class MachineClient[C, R](BlockingClient[machine.MachineClient[C, R]]):
     """The blocking version of :class:`matchengine.MachineClient`."""
 
     _connects_itself = True
@@ -141,11 +136,11 @@ class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
         """See :meth:`matchengine.MachineClient.apply`."""
         return self.run(self._client.apply(command, request_id=request_id))
 
-    def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def query[**P, T](self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """See :meth:`matchengine.MachineClient.query`."""
         return self.run(self._client.query(method, *args, **kwargs))
 
-    def watch(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+    def watch[**P, T](self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         """See :meth:`matchengine.MachineClient.watch`."""
         return self._iterate(self._client.watch(method, *args, **kwargs))
 
@@ -247,7 +242,9 @@ class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
         return SharedReports(self, self._client.shared_reports(leader))
 
     @staticmethod
-    def pages(query: Callable[P, AnyPage], *args: P.args, **kwargs: P.kwargs) -> Iterator[AnyPage]:
+    def pages[**P, AnyPage: (ReportPage, MovementPage, TradePage, CandlePage)](
+        query: Callable[P, AnyPage], *args: P.args, **kwargs: P.kwargs
+    ) -> Iterator[AnyPage]:
         """See :meth:`matchengine.ExchangeReader.pages`."""
         while True:
             page = query(*args, **kwargs)

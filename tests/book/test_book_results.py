@@ -10,7 +10,6 @@ import threading
 from collections import defaultdict
 from decimal import Decimal
 from types import SimpleNamespace
-from typing import Generic, TypeVar
 
 import msgspec
 import numpy as np
@@ -20,8 +19,6 @@ from tests.book.test_book_equivalence import random_call
 from matchengine import BUY, SELL, OrderBook
 from matchengine.book import Order
 from missing import require_packages
-
-T = TypeVar("T")
 
 
 def repickled(book):
@@ -153,7 +150,7 @@ def test_the_copy_module_keeps_its_meaning():
 
 
 def test_a_subclass_may_be_generic_and_have_its_own_reporter():
-    class Tagged(Generic[T], OrderBook):  # noqa: PYI059 - users write it so
+    class Tagged[T](OrderBook):
         pass
 
     book = Tagged[str](reports=True)

@@ -151,7 +151,7 @@ class Account(msgspec.Struct, rename="camel", omit_defaults=True):
     kind: Kind
     owner: Owner | None = None
     interest_rates: tuple[Rate, ...] = ()
-    parts: list["Account"] = []
+    parts: list[Account] = []
 
 
 class Line(msgspec.Struct, array_like=True):

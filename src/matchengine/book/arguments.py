@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from enum import IntEnum
 from numbers import Integral, Rational, Real
-from typing import Any, Final, Literal, SupportsIndex, TypeAlias, TypedDict
+from typing import Any, Final, Literal, SupportsIndex, TypedDict
 
 from matchengine.book.records import Order
 from matchengine.book.scales import Number, shown
@@ -21,7 +21,7 @@ MAX_ACCOUNT: Final = 2**32 - 1
 #: Below this, a Python float has every integer.
 _MAX_EXACT_FLOAT: Final = 2**53
 
-TimeInForceWord: TypeAlias = Literal[
+type TimeInForceWord = Literal[
     "gtc", "ioc", "fok", "day", "gtd", "at-the-opening", "at-the-close", "at_the_opening", "at_the_close",
     "GTC", "IOC", "FOK", "DAY", "GTD", "AT_THE_OPENING", "AT_THE_CLOSE",
 ]  # fmt: skip

@@ -16,7 +16,7 @@ from functools import partial
 from itertools import repeat
 from operator import is_
 from types import NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 
@@ -26,11 +26,11 @@ from matchengine.book.scales import Scale, is_near
 from matchengine.book.times import parse_time
 from matchengine.exchange.types import MAX_INT64
 
-Array: TypeAlias = np.ndarray[Any, Any]
+type Array = np.ndarray[Any, Any]
 #: Parses one value.  The first argument is the field name for error messages.
-_Parser: TypeAlias = Callable[[str, Any], int]
+type _Parser = Callable[[str, Any], int]
 #: A vectorized fast path.  It returns the engine's numbers for an array of cells, and a mask of the valid results.
-_Shortcut: TypeAlias = Callable[[Array], tuple[Array, Array]]
+type _Shortcut = Callable[[Array], tuple[Array, Array]]
 
 #: The methods that find and drop empty cells in pandas, Polars and Arrow.
 _NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))

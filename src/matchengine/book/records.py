@@ -1,25 +1,23 @@
 """The immutable records that an order book returns."""
 
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
 
 from matchengine.venue.client.order_constants import BUY, SELL
 
-Status: TypeAlias = Literal["new", "partially-filled", "filled", "canceled", "expired", "rejected"]
-ReportType: TypeAlias = Literal[
+type Status = Literal["new", "partially-filled", "filled", "canceled", "expired", "rejected"]
+ReportType = Literal[
     "new", "trade", "canceled", "expired", "replaced", "restated", "triggered", "rejected", "cancel-rejected"
 ]
 
-# The type of prices and quantities: Decimal, or float in a book with ``floats=True``.
+# The bound of the parameter ``Value``, which is the type of prices and quantities.
 if TYPE_CHECKING:
-    import typing_extensions
-
-    Value = typing_extensions.TypeVar("Value", default=Decimal, covariant=True)  # noqa: PLC0105 - the manual shows it
+    type AnyValue = Decimal | float
 else:
-    # TypeVar has no default in Python 3.11. msgspec uses the bound to decode an unparameterized ``Order``.
-    Value = TypeVar("Value", bound=Decimal)
+    # msgspec decodes a plain ``Order`` by the bound, and not by the default.
+    AnyValue = Decimal
 
 
 def _text(value: object) -> str:
@@ -27,7 +25,7 @@ def _text(value: object) -> str:
     return f"{Decimal(str(value)):f}"
 
 
-class Trade(NamedTuple, Generic[Value]):
+class Trade[Value: AnyValue = Decimal](NamedTuple):
     """A trade between an incoming order, the taker, and a resting order, the maker.  ``time`` is the book's time.
 
     An auction has no taker, so ``taker_side`` is None, and the taker fields describe the buyer.  Access the fields by
@@ -62,7 +60,7 @@ class Trade(NamedTuple, Generic[Value]):
         return f"<Trade {self.trade_id}: {_text(self.quantity)} at {_text(self.price)}, {orders}>"
 
 
-class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
+class Order[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
     """An order's state at the end of a call, with all trades of that call, including the trades of triggered stops.
 
     The status ``rejected`` means that the call changed nothing.  ``reason`` says why the call was rejected, or why the
@@ -103,7 +101,7 @@ class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
         return f"<Order {self.order_id}: {self.side!r} at {price}{stop}, {status}, {quantities}>"
 
 
-class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
+class Report[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
     """One event in the life of an order, like a FIX execution report.
 
     ``order`` is the order's state just after the event, without ``trades``.  For a fill, ``trade`` is the trade; each
@@ -121,7 +119,7 @@ class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
         return f"<Report at {self.time}: {self.type}, {self.order!r}>"
 
 
-class PriceLevel(NamedTuple, Generic[Value]):
+class PriceLevel[Value: AnyValue = Decimal](NamedTuple):
     """The displayed ``quantity`` and the number of displayed ``orders`` at one price."""
 
     side: int
@@ -133,7 +131,7 @@ class PriceLevel(NamedTuple, Generic[Value]):
         return f"<{'Bid' if self.side == BUY else 'Ask'} {_text(self.quantity)} at {_text(self.price)}>"
 
 
-class Depth(NamedTuple, Generic[Value]):
+class Depth[Value: AnyValue = Decimal](NamedTuple):
     """The price levels of both sides, each with the best one first.  It prints as a ladder."""
 
     bids: list[PriceLevel[Value]]
@@ -154,7 +152,7 @@ class Depth(NamedTuple, Generic[Value]):
         return "\n".join("  ".join(map(str.rjust, row, widths)).rstrip() for row in rows)
 
 
-class Uncrossing(msgspec.Struct, Generic[Value], frozen=True):
+class Uncrossing[Value: AnyValue = Decimal](msgspec.Struct, frozen=True):
     """The price and quantity that an auction would trade now.  ``surplus`` would stay unfilled on ``surplus_side``."""
 
     price: Value

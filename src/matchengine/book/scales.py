@@ -13,14 +13,14 @@ from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal, InvalidOpera
 from fractions import Fraction
 from functools import lru_cache, partial
 from numbers import Integral, Real
-from typing import Any, Final, SupportsFloat, TypeAlias, TypeVar
+from typing import Any, Final, SupportsFloat
 
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.types import MAX_INT64
 
 #: An ``int``, ``str``, ``Decimal`` or ``float``, or a NumPy scalar.
-Number: TypeAlias = str | SupportsFloat
+type Number = str | SupportsFloat
 
 #: The base tolerance: how far, in steps, a float may be from a whole number of steps.  The rounding error in a sum of
 #: prices is far smaller.  :func:`is_near` adds an allowance that grows with the value, for the float's own precision.
@@ -33,17 +33,14 @@ EXACT: Final = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, tra
 #: Caching also saves memory, because records with equal prices or quantities then share one object.
 _REMEMBERED: Final = 4096
 
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
 
-
-class _Table(dict[_Key, _Value]):
+class _Table[Key, Value](dict[Key, Value]):
     """A bounded cache of a function's results.  A lookup takes less than half as long as a call of ``lru_cache``."""
 
-    def __init__(self, compute: Callable[[_Key], _Value]) -> None:
+    def __init__(self, compute: Callable[[Key], Value]) -> None:
         self._compute = compute
 
-    def __missing__(self, key: _Key) -> _Value:
+    def __missing__(self, key: Key) -> Value:
         if len(self) >= _REMEMBERED:
             self.clear()
         self[key] = value = self._compute(key)

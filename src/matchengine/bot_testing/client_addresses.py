@@ -8,10 +8,8 @@ import inspect
 import re
 from functools import partial
 from importlib import import_module
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from urllib.parse import urlsplit
-
-Exchange = TypeVar("Exchange")
 
 _GATEWAY_URL: Final = re.compile(r"https?://(?:[\w.-]+|\[[0-9A-Fa-f:.]+\])(?::(?P<port>[0-9]{1,5}))?/?")
 _SCHEMES: Final = ("http://", "https://", "ws://", "wss://")
@@ -21,7 +19,7 @@ _NETWORKS: Final = frozenset({"api", "test", "demo", "apiBackup", "apiBackupDemo
 _SPOT_STREAMS: Final = ("wss://stream.", "wss://demo-stream.")
 
 
-def redirect_ccxt(exchange: Exchange, url: str) -> Exchange:
+def redirect_ccxt[Exchange](exchange: Exchange, url: str) -> Exchange:
     """Point a ccxt client for Binance at the web gateway at ``url``, such as ``http://127.0.0.1:8080``, and return it.
 
     ``exchange`` is an instance of ``binance`` or ``binanceusdm``, from ``ccxt``, ``ccxt.async_support`` or
@@ -59,7 +57,7 @@ def redirect_python_binance(url: str) -> None:
                 setattr(kind, name, at_gateway(getattr(kind, name), url))
 
 
-def redirect_binance_sdk(client: Exchange, url: str) -> Exchange:
+def redirect_binance_sdk[Exchange](client: Exchange, url: str) -> Exchange:
     """Point a client of Binance's SDK at the web gateway at ``url``, and return it.
 
     ``client`` is a ``Spot`` or a ``DerivativesTradingUsdsFutures``.  The addresses of its REST API, WebSocket API and

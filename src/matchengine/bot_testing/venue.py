@@ -18,7 +18,7 @@ from functools import partial
 from importlib import import_module
 from numbers import Integral
 from pathlib import Path
-from typing import Any, Final, Self, TypeAlias, TypeVar
+from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
@@ -53,9 +53,8 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
-Number: TypeAlias = str | int | Decimal
-Levels: TypeAlias = Sequence[tuple[Number, Number]]
+type Number = str | int | Decimal
+type Levels = Sequence[tuple[Number, Number]]
 
 _DEFAULT_FILE: Final = """
 venue.strict = true
@@ -331,7 +330,7 @@ class Venue:
         """End the active fault, if any."""
         self._call(self._venue.controls.recover())
 
-    def _call(self, work: Coroutine[Any, Any, T]) -> T:
+    def _call[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run it in the venue's thread."""
         return interruptible.run_on(self._loop, work).result()
 

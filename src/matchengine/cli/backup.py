@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from io import BytesIO
 from pathlib import Path
-from typing import Annotated, BinaryIO, Final, TypeAlias
+from typing import Annotated, BinaryIO, Final
 
 import msgspec
 from cyclopts import Parameter, Token
@@ -68,7 +68,7 @@ def _parse_file(_type: object, tokens: Sequence[Token]) -> Path:
     return Path(text)
 
 
-_File: TypeAlias = Annotated[Path, Parameter(allow_leading_hyphen=True, converter=_parse_file)]
+_File = Annotated[Path, Parameter(allow_leading_hyphen=True, converter=_parse_file)]
 
 
 def backup(

@@ -1,7 +1,6 @@
 """Run a command's calls with a client or a reader of the exchange, which is closed afterwards."""
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from matchengine.cli.exits import complain
 from matchengine.cli.loop import run
@@ -9,10 +8,8 @@ from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
-T = TypeVar("T")
 
-
-def with_client(
+def with_client[T](
     addresses: str, tls: str, call: Callable[[ExchangeClient], Awaitable[T]], *, name: str, account: int = 1
 ) -> T:
     """The result of ``call`` in a new session.  Operators see the session's ``name`` in ``matchengine actions``."""
@@ -29,7 +26,7 @@ def with_client(
     return run(in_session())
 
 
-def with_reader(
+def with_reader[T](
     addresses: str,
     tls: str,
     call: Callable[[ExchangeReader], Awaitable[T]],

@@ -1,7 +1,7 @@
 """``matchengine cert``: certificates for nodes and clients."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 import msgspec
 from cyclopts import App, Parameter
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 _DIRECTORY: Final = Path("certs")
 
-Directory: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Directory of the certificate authority.")]
-Days: TypeAlias = Annotated[int, whole(1, 36500), Parameter(help="Days for which the certificate is valid.")]
+Directory = Annotated[Path, Parameter(name="--dir", help="Directory of the certificate authority.")]
+Days = Annotated[int, whole(1, 36500), Parameter(help="Days for which the certificate is valid.")]
 
 app = App(name="cert", help="Create and check the certificates for `--tls`.", result_action="return_value")
 

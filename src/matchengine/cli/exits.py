@@ -11,12 +11,11 @@ import sys
 from collections.abc import Callable
 from enum import IntEnum
 from functools import wraps
-from typing import Final, ParamSpec, TextIO
+from typing import Final, TextIO
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.util.printable import printable_lines
 
-P = ParamSpec("P")
 _STDERR: Final = 2
 
 
@@ -34,7 +33,7 @@ class Exit(IntEnum):
     DEGRADED = 4
 
 
-def explained(command: Callable[P, object]) -> Callable[P, int]:
+def explained[**P](command: Callable[P, object]) -> Callable[P, int]:
     """Make ``command`` return an exit code.  Known errors are printed in one line and mapped to their code."""
 
     @wraps(command)

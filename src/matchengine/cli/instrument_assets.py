@@ -1,6 +1,6 @@
 """The options with which ``matchengine instrument add`` and ``set`` name assets, and how those are shown."""
 
-from typing import Annotated, Any, Literal, TypeAlias
+from typing import Annotated, Any, Literal
 
 from cyclopts import Parameter
 
@@ -9,19 +9,19 @@ from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.types import WHOLE_RATE
 from matchengine.venue.client.arguments import ASSET_OPTIONS
 
-BaseAsset: TypeAlias = Annotated[
+BaseAsset = Annotated[
     str | None, Parameter(help="The base asset, which is bought and sold. With assets, every order needs funds.")
 ]
-QuoteAsset: TypeAlias = Annotated[
+QuoteAsset = Annotated[
     str | None, Parameter(help="The quote asset, in which prices are stated. Neither asset can be changed later.")
 ]
-FeeMode: TypeAlias = Annotated[
+FeeMode = Annotated[
     Literal["quote", "received"] | None,
     Parameter(
         help="Charge fees in the quote asset (`quote`, the initial mode), or in the asset that each side receives."
     ),
 ]
-MaxFee: TypeAlias = Annotated[
+MaxFee = Annotated[
     int | None,
     whole(0, WHOLE_RATE),
     Parameter(
@@ -29,7 +29,7 @@ MaxFee: TypeAlias = Annotated[
         "A buy order locks enough funds to pay a fee at this rate."
     ),
 ]
-FeeAccount: TypeAlias = Annotated[
+FeeAccount = Annotated[
     int | None, whole(0, LAST_ACCOUNT), Parameter(help="The account that collects fees and pays rebates; initially 0.")
 ]
 

@@ -1,7 +1,7 @@
 """``matchengine instrument set`` and ``matchengine instrument status``."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, TypedDict, cast, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypedDict, cast, get_type_hints
 
 from cyclopts import Parameter
 from rich.table import Table
@@ -38,9 +38,7 @@ def _time_of_day(_: Any, tokens: Any) -> int:
     return time_of_day_ns(tokens[0].value)
 
 
-TimeOfDay: TypeAlias = Annotated[
-    int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day), metavar="HH:MM")
-]
+TimeOfDay = Annotated[int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day), metavar="HH:MM")]
 
 if TYPE_CHECKING:
     _RuleOptions = WrittenRules

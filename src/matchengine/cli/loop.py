@@ -7,18 +7,16 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from matchengine.cli.exits import complain
 from matchengine.util import system
 from matchengine.util.grpc_poller import ignore_poller_errors
 
-T = TypeVar("T")
-
 _WAITING: Final = logging.getLogger("matchengine.replication.client.nodes.waiting")
 
 
-def run(main: Coroutine[Any, Any, T], *, watches_sockets: bool = False) -> T:
+def run[T](main: Coroutine[Any, Any, T], *, watches_sockets: bool = False) -> T:
     """Like ``asyncio.run``, on uvloop if it is installed.  SIGTERM has the effect of Ctrl-C.
 
     Background jobs of a shell script need this: they are started with SIGINT ignored.  ``watches_sockets`` is for
@@ -76,7 +74,7 @@ def stop_at_eof() -> None:
     threading.Thread(target=watch, name="matchengine-eof", daemon=True).start()
 
 
-async def _until_sigterm(main: Coroutine[Any, Any, T]) -> T:
+async def _until_sigterm[T](main: Coroutine[Any, Any, T]) -> T:
     task = asyncio.current_task()
     assert task is not None
     system.on_signals(system.TERMINATE_SIGNALS, task.cancel)

@@ -1,7 +1,7 @@
 """``matchengine asset``, ``deposit``, ``transfer``, ``withdraw``, ``balances`` and ``bust``."""
 
 from collections.abc import Sequence
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from cyclopts import App, Parameter
 from rich.table import Column, Table
@@ -18,14 +18,14 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import ExchangeReader
 
-_Source: TypeAlias = Annotated[
+_Source = Annotated[
     str,
     Parameter(
         help="Name of the system that requests this movement of funds, such as `bank`; up to 16 characters. "
         "With `--source` and `--number`, the command is safe to repeat: the funds move only once."
     ),
 ]
-_Number: TypeAlias = Annotated[
+_Number = Annotated[
     int | None,
     whole(1, 2**63 - 1),
     Parameter(
@@ -33,8 +33,8 @@ _Number: TypeAlias = Annotated[
         "`matchengine asset status` shows the next number."
     ),
 ]
-_Holder: TypeAlias = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
-_Reservation: TypeAlias = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
+_Holder = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
+_Reservation = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
 
 assets = App(name="asset", help="Create and list assets, and show their totals.", result_action="return_value")
 withdrawals = App(name="withdraw", result_action="return_value")

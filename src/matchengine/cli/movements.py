@@ -1,7 +1,7 @@
 """``matchengine movements`` and ``statement``."""
 
 import sys
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from cyclopts import Parameter
 
@@ -24,7 +24,7 @@ from matchengine.util.printable import json_line
 from matchengine.venue.client.columns import MOVEMENT_COLUMNS, STATEMENT_COLUMNS
 from matchengine.venue.client.exchange import ExchangeReader
 
-_Asset: TypeAlias = Annotated[str, Parameter(help="Show only this asset.")]
+_Asset = Annotated[str, Parameter(help="Show only this asset.")]
 
 _MOVEMENTS: Final = [*MOVEMENT_COLUMNS.values()]
 _STATEMENT: Final = [*STATEMENT_COLUMNS.values()]

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from cyclopts import Parameter, Token
 
@@ -15,7 +15,7 @@ DEFAULT_WEB_KEYS = Path("web-keys.json")
 _MAX_DIGITS = 30
 _SHOWN = 40
 
-Addresses: TypeAlias = Annotated[
+Addresses = Annotated[
     str,
     Parameter(
         name=("--addresses", "--target"),
@@ -24,25 +24,25 @@ Addresses: TypeAlias = Annotated[
         "List all voters, so that the command still works when one is down.",
     ),
 ]
-Tls: TypeAlias = Annotated[
+Tls = Annotated[
     str,
     Parameter(
         env_var="MATCHENGINE_TLS",
         help="Directory with your certificate, created by `matchengine cert`. Without it, traffic is not encrypted.",
     ),
 ]
-WebKeys: TypeAlias = Annotated[
+WebKeys = Annotated[
     Path,
     Parameter(
         env_var="MATCHENGINE_WEB_KEYS",
         help="File with the API keys of web clients. `matchengine access key` adds keys to it.",
     ),
 ]
-ProbesAndMetrics: TypeAlias = Annotated[
+ProbesAndMetrics = Annotated[
     str, Parameter(help="host:port for `/livez`, `/readyz` and `/metrics`; see docs/guides/monitoring.md.")
 ]
-Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
-Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]
+Flag = Annotated[bool, Parameter(negative="")]
+Json = Annotated[bool, Parameter(negative="", help="Print JSON.")]
 
 
 def whole(low: int | None = None, high: int | None = None, name: str = "") -> Parameter:
@@ -90,8 +90,8 @@ def _order_name(low: int) -> Parameter:
     return Parameter(converter=converter)
 
 
-Whole: TypeAlias = Annotated[int, whole()]
-OrderName: TypeAlias = Annotated[int | str, _order_name(1)]
+Whole = Annotated[int, whole()]
+OrderName = Annotated[int | str, _order_name(1)]
 #: A client order id that may be omitted.
-OptionalOrderName: TypeAlias = Annotated[int | str, _order_name(0)]
-Account: TypeAlias = Annotated[int, whole(0, 2**32 - 1), Parameter(help="The trading account.")]
+OptionalOrderName = Annotated[int | str, _order_name(0)]
+Account = Annotated[int, whole(0, 2**32 - 1), Parameter(help="The trading account.")]

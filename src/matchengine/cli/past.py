@@ -8,7 +8,7 @@ way, whose first reports are gone sooner or later.
 import sys
 from collections.abc import AsyncIterable, Callable, Sequence
 from datetime import datetime
-from typing import Annotated, Any, TypeAlias
+from typing import Annotated, Any
 
 from cyclopts import Parameter
 
@@ -36,34 +36,32 @@ from matchengine.venue.client.columns import Column
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
 
-PrintRows: TypeAlias = Callable[[Sequence[Any]], None]
+type PrintRows = Callable[[Sequence[Any]], None]
 
-Csv: TypeAlias = Annotated[
+Csv = Annotated[
     Flag, Parameter(help="Print CSV. Text that a spreadsheet would execute or alter is prefixed with an apostrophe.")
 ]
-From: TypeAlias = Annotated[
+From = Annotated[
     OptionalTime,
     Parameter(
         name="--from", help="Start at this time: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default."
     ),
 ]
-To: TypeAlias = Annotated[OptionalTime, Parameter(help="Stop before this time, in the same format as `--from`.")]
-Last: TypeAlias = Annotated[
-    int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Print only this number of the most recent rows.")
-]
-Symbol: TypeAlias = Annotated[str, Parameter(help="Show only this instrument.")]
-ClientId: TypeAlias = Annotated[
+To = Annotated[OptionalTime, Parameter(help="Stop before this time, in the same format as `--from`.")]
+Last = Annotated[int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Print only this number of the most recent rows.")]
+Symbol = Annotated[str, Parameter(help="Show only this instrument.")]
+ClientId = Annotated[
     OptionalOrderName,
     Parameter(name="--id", help="Show only the newest order with this client order id.", show_default=False),
 ]
-OrderId: TypeAlias = Annotated[
+OrderId = Annotated[
     int, whole(0, 2**64 - 1), Parameter(help="Show only the order with this exchange order id.", show_default=False)
 ]
-AllAccounts: TypeAlias = Annotated[
+AllAccounts = Annotated[
     Flag,
     Parameter(help="Include all accounts instead of `--account`. With certificates, this requires the admin role."),
 ]
-ClusterId: TypeAlias = Annotated[
+ClusterId = Annotated[
     str,
     Parameter(
         help="Fail unless the cluster has this identity, as shown by `matchengine cluster status`. "

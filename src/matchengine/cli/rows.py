@@ -3,7 +3,7 @@
 import csv
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.cli.exits import csv_output
 from matchengine.cli.show import attributes, moment, status_words
@@ -19,7 +19,7 @@ from matchengine.venue.client.columns import (
 )
 
 #: How the values of some kinds are written.
-_Formats: TypeAlias = Mapping[CellType, Callable[[Any], str]]
+type _Formats = Mapping[CellType, Callable[[Any], str]]
 
 _NUMBERS: Final = (CellType.ID, CellType.ACCOUNT, CellType.COUNT, CellType.DECIMAL)
 

@@ -1,6 +1,6 @@
 """``matchengine session list`` and ``matchengine session close``."""
 
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from cyclopts import App
 from rich.table import Column, Table
@@ -12,7 +12,7 @@ from matchengine.cli.show import console, to_json
 from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.util.printable import json_line
 
-Number: TypeAlias = Annotated[int, whole(0, 2**64 - 1, "NUMBER")]
+Number = Annotated[int, whole(0, 2**64 - 1, "NUMBER")]
 
 app = App(name="session", help="List and close the sessions of clients.", result_action="return_value")
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from cyclopts import Parameter, Token
 
@@ -61,5 +61,5 @@ def _converted(converter: Callable[..., object]) -> Parameter:
     return Parameter(converter=converter)
 
 
-OptionalTime: TypeAlias = Annotated[datetime | None, _converted(_time)]
-SequenceOrTime: TypeAlias = Annotated[int | datetime, _converted(_sequence_or_time)]
+OptionalTime = Annotated[datetime | None, _converted(_time)]
+SequenceOrTime = Annotated[int | datetime, _converted(_sequence_or_time)]

@@ -8,7 +8,7 @@ have neither.
 import zlib
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import pyarrow as pa
@@ -19,8 +19,6 @@ from matchengine.replication.storage.files import FileSystem, publish, read_file
 from matchengine.util.decoded_types import prepared
 from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.landmarks import Landmark
-
-T = TypeVar("T")
 
 #: Each file states the version of its format; a file that does not has the first.
 FORMAT_VERSION: Final = 1
@@ -172,7 +170,7 @@ def _encoded(fields: msgspec.Struct) -> bytes:
     return msgspec.json.encode({"format": FORMAT_VERSION, **msgspec.structs.asdict(fields)})
 
 
-def _decoded(path: Path, text: bytes, kind: type[T], remedy: str) -> T:
+def _decoded[T](path: Path, text: bytes, kind: type[T], remedy: str) -> T:
     try:
         version = msgspec.json.decode(text, type=prepared(_Format)).format
         if version > FORMAT_VERSION:

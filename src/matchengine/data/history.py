@@ -7,7 +7,7 @@ raises GapError.  Any other warns if older rows are no longer kept, and raises G
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Final, TypedDict, Unpack
 
 import pyarrow as pa
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from matchengine.v1.journal_pb2 import ReportPage
 
 #: The rows of a page, and what is lacking before them.
-_Part: TypeAlias = tuple[pa.Table, GapError | None]
+type _Part = tuple[pa.Table, GapError | None]
 
 #: Warnings name the line that has called a function of this file.
 _CALLER: Final = 3

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Sequence
 from itertools import pairwise
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import astuple, replace
@@ -58,7 +58,7 @@ _STATUSES: Final = frozenset(OrdStatus)
 _ORDER_STATE: Final = ("ord_status", "leaves_qty", "cum_qty", "order_qty", "cum_notional")
 
 #: Executes an internal batch on the books, in steps, ahead of the current batch.
-RunAhead: TypeAlias = Callable[[bytes], Generator[None, None, BatchOutcome]]
+type RunAhead = Callable[[bytes], Generator[None, None, BatchOutcome]]
 
 
 class BustSetting(NamedTuple):
@@ -230,7 +230,7 @@ class _Orders:
             return {"ord_status": OrdStatus.CANCELED if fill.leaves_qty else OrdStatus.FILLED, "leaves_qty": 0}
         return {name: getattr(now, name) for name in _ORDER_STATE}
 
-    def run(self, records: bytes) -> Generator[None, None, None]:
+    def run(self, records: bytes) -> Generator[None]:
         """Let the books execute commands ahead of the bust."""
         outcome = yield from self._run_ahead(pack_batch(records))
         for place, chunk in enumerate(outcome.full_reports):
@@ -238,7 +238,7 @@ class _Orders:
                 yield
             self._last |= {each.order_id: each for each in unpack_full_reports(chunk) if each.order_id in self._ids}
 
-    def cancel(self, account: int, asset: int, amount: int) -> Generator[None, None, None]:
+    def cancel(self, account: int, asset: int, amount: int) -> Generator[None]:
         """Cancel an account's orders that hold an asset, newest first, until ``amount`` has been freed."""
         books = self._books
         needed = books.balance(account, asset).free + amount

@@ -25,7 +25,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from enum import IntEnum
 from itertools import pairwise
 from struct import Struct
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -51,10 +51,10 @@ _TIMETABLE: Final = Struct("<qqBHH")
 _INSTANT: Final = Struct("<qB")
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 
-_Take: TypeAlias = Callable[[int], bytes]
+type _Take = Callable[[int], bytes]
 #: Lazily produced rule changes; each must be executed before the next is taken.  None asks for an empty batch, in which
 #: the books process due events.
-_Settings: TypeAlias = Iterator["RuleChange | None"]
+type _Settings = Iterator["RuleChange | None"]
 
 
 class RuleChange(NamedTuple):

@@ -15,7 +15,7 @@ none if any is out of sequence or has a source that is one too many.
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -57,11 +57,11 @@ _SOURCE: Final = Struct("<16sQ")
 _RECORDS_PER_CHUNK: Final = 4096
 
 #: (source, number, whether the request posts or voids the withdrawal with that source and number).
-_Key: TypeAlias = tuple[str, int, bool]
+type _Key = tuple[str, int, bool]
 #: The first refused request, as {position: outcome}; empty if none is refused.
-_Refusal: TypeAlias = dict[int, MoneyOutcome]
+type _Refusal = dict[int, MoneyOutcome]
 #: Yields after each piece of work, and returns an outcome for each request.
-_Outcomes: TypeAlias = Generator[None, None, list[MoneyOutcome]]
+type _Outcomes = Generator[None, None, list[MoneyOutcome]]
 
 
 def _key(request: FundingRequest) -> _Key:

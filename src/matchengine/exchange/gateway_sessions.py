@@ -10,7 +10,7 @@ together.  The exchange does not interpret these numbers.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import IntEnum
 from struct import Struct, error
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
@@ -91,7 +91,7 @@ class SessionChange(NamedTuple):
 
 
 #: A change inside a batch of orders: the first command record that belongs to it, how many do, and the change itself.
-OrderedChange: TypeAlias = tuple[int, int, SessionChange]
+type OrderedChange = tuple[int, int, SessionChange]
 
 
 def pack_changes(changes: Sequence[SessionChange]) -> bytes:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, compress, islice, repeat
 from operator import itemgetter
 from struct import Struct, unpack
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange.codec import (
     BATCH_HEADER_BYTES,
@@ -37,7 +37,7 @@ from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, UNLIMITED_REVOCATIONS
 from matchengine.exchange.types import CommandType, Reason
 
 #: A range of accounts, given by its first and its last account.
-AccountRange: TypeAlias = tuple[int, int]
+type AccountRange = tuple[int, int]
 
 #: The prefix of a trader's client name; the trader's name follows, up to a slash.
 TRADER: Final = "trader "

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from math import gcd
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -22,7 +22,7 @@ _LISTING = 3
 _MAX_EARLIER_INSTRUMENTS: Final = 4096
 
 #: The multipliers and divisors that convert a value into another instrument's units, each indexed by :class:`Unit`.
-Ratios: TypeAlias = tuple[list[int], list[int]]
+type Ratios = tuple[list[int], list[int]]
 
 
 class Instrument(msgspec.Struct, frozen=True, gc=False):

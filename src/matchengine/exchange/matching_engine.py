@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 from itertools import chain
-from typing import Final, NoReturn, Protocol, TypeAlias, TypeVar, cast
+from typing import Final, NoReturn, Protocol, cast
 
 from msgspec.structs import replace
 
@@ -89,10 +89,9 @@ _NOTHING: Final = pack_batch(b"")
 _REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
 
-_T = TypeVar("_T")
-_Chunks: TypeAlias = tuple[bytes, ...]
+type _Chunks = tuple[bytes, ...]
 #: Yields None after each piece of work, and finally (the answer with all reports, the answer for the sender).
-_Steps: TypeAlias = Iterator[tuple[_Chunks, _Chunks] | None]
+type _Steps = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
 class MatchingEngine(EngineQueries):
@@ -273,7 +272,7 @@ class MatchingEngine(EngineQueries):
         self._is_changing = False
         yield reports, answer
 
-    def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None, None, None]:
+    def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None]:
         """Apply rule changes ahead of the current batch.  Their reports become notices of that batch.
 
         A None among ``settings`` changes no rule, and only lets the books process the timed events that are due.
@@ -548,7 +547,7 @@ class MatchingEngine(EngineQueries):
             raise
         self._is_changing = False
 
-    def _change_over(self) -> Generator[None, None, None]:
+    def _change_over(self) -> Generator[None]:
         """Move the state from the reference book into a kernel, by writing and loading a snapshot."""
         kernel = self._new_books(self._level)
         _, _, futures = yield from _load(kernel, ExchangeSnapshotReader(self._snapshot()))
@@ -787,10 +786,10 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
     return grants, treasury, futures
 
 
-def _finish(work: Generator[None, None, _T]) -> _T:
+def _finish[T](work: Generator[None, None, T]) -> T:
     """Run a generator to its end without pausing, and return its result."""
     try:
         while True:
             next(work)
     except StopIteration as end:
-        return cast("_T", end.value)
+        return cast("T", end.value)

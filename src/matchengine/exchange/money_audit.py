@@ -7,7 +7,7 @@ from movements, and recomputes holds from the order state in reports.
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart
@@ -24,7 +24,7 @@ from matchengine.exchange.types import (
 )
 
 #: One balance: account, asset, free amount, locked amount, and the part of the locked amount reserved for withdrawals.
-BalanceRow: TypeAlias = tuple[int, int, int, int, int]
+type BalanceRow = tuple[int, int, int, int, int]
 
 #: 100 % in hundredths of a percent, the unit of a trailing stop's distance if that is a percentage.
 _WHOLE_PRICE: Final = 10_000

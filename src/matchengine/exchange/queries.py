@@ -1,13 +1,11 @@
 """The results of queries to an exchange; prices are in ticks, quantities in lots."""
 
-from typing import TypeAlias
-
 import msgspec
 
 from matchengine.exchange.types import WHOLE_RATE, TimeInForce
 
 #: A price level: (price, quantity, number of orders).  The quantity is a sum and may exceed 2^63 - 1.
-Level: TypeAlias = tuple[int, int, int]
+type Level = tuple[int, int, int]
 
 
 class OpenOrder(msgspec.Struct, frozen=True, gc=False):

@@ -8,7 +8,7 @@ level MEDIAN_PRICES on.
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange.instruments import Ratios, nearest
 from matchengine.exchange.types import Unit
@@ -19,7 +19,7 @@ MAX_RECENT_TRADES: Final = 100
 UNKNOWN_TRADES: Final = 0
 
 #: A trade's id, price and quantity.
-RecentTrade: TypeAlias = tuple[int, int, int]
+type RecentTrade = tuple[int, int, int]
 
 
 def median_price(trades: Sequence[RecentTrade], is_busted: Callable[[int], bool]) -> int:

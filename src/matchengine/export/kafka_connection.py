@@ -11,12 +11,10 @@ from collections.abc import Callable, Container, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType  # type: ignore[attr-defined]
-
-T = TypeVar("T")
 
 _STEP_S: Final = 1.0
 #: Without progress for so long, Kafka counts as away.
@@ -184,7 +182,7 @@ class KafkaConnection:
 
     # --- waiting ---------------------------------------------------------------------------
 
-    async def _call(self, step: Callable[[float], T]) -> T:
+    async def _call[T](self, step: Callable[[float], T]) -> T:
         """Repeat a call that takes a timeout until it has a result, for as long as records leave the queue."""
         queued, deadline_s = len(self._producer), time.monotonic() + _TIMEOUT_S
         while True:
@@ -206,7 +204,7 @@ class KafkaConnection:
                 raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no response for {_TIMEOUT_S:g} s"))
 
 
-def _attempt(step: Callable[[float], T]) -> T:
+def _attempt[T](step: Callable[[float], T]) -> T:
     """Raises TimeoutError for each of the ways in which the library says that it needs longer."""
     began_s = time.monotonic()
     try:

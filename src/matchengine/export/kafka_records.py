@@ -7,7 +7,7 @@ import heapq
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from operator import attrgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -19,7 +19,7 @@ from matchengine.venue.client.drop_copy import LogEntries
 
 #: The field that is the key, by the kind of row.
 KEYS: Final = {"executions": "account", "trades": "symbol", "movements": "account", "futures": "account"}
-_Event: TypeAlias = dict[str, Any]
+type _Event = dict[str, Any]
 
 _EXEC_TYPES: Final[dict[str, str]] = {ReportType.TRADE: "fill", ReportType.TRADE_CANCEL: "bust"}
 _EXECUTION: Final = [

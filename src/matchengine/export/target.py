@@ -3,14 +3,14 @@
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Final, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Final, Literal, NamedTuple, Protocol
 
 from matchengine.errors import StorageError
 from matchengine.export.following import ExportPosition
 from matchengine.venue.client.drop_copy import LogEntries
 
 #: A start behind the retention, a gap, or another cluster.
-BreakKind: TypeAlias = Literal["start", "gap", "cluster"]
+type BreakKind = Literal["start", "gap", "cluster"]
 
 
 class TargetAwayError(StorageError):

@@ -16,7 +16,7 @@ from functools import cached_property
 from itertools import islice
 from operator import getitem, itemgetter
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
@@ -26,7 +26,7 @@ from matchengine.util.column_names import column_key, leave_out
 from matchengine.util.user_files import decode_text
 
 #: The value of a cell's text.  Raises ValueError with the rest of a sentence that begins with the column and the text.
-CellParser: TypeAlias = Callable[[str], Any]
+type CellParser = Callable[[str], Any]
 
 _SEPARATORS: Final = ",;\t| "
 _MAX_TITLE_ROWS: Final = 100

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
 from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import grpc
@@ -21,8 +21,6 @@ from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.util.link_timeout import transfer_s
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub
-
-T = TypeVar("T")
 
 #: How often a call that waits checks whether its node still follows the same leader.
 _POLL_S: Final = 0.1
@@ -183,7 +181,7 @@ class Forwarder:
             raise error_of(error) from error
         return response
 
-    async def _while_following(self, leader: str, work: Coroutine[Any, Any, T], lost: MatchEngineError) -> T:
+    async def _while_following[T](self, leader: str, work: Coroutine[Any, Any, T], lost: MatchEngineError) -> T:
         """The result of ``work``; raises ``lost`` once the node has left ``leader``, which may hang for ever."""
         task = asyncio.create_task(work)
         try:

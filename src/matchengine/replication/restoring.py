@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from os import PathLike
 from pathlib import Path
-from typing import TypeVar
 
 from matchengine.replication.backends.backup_restore import checked_backup
 from matchengine.replication.config import NodeConfig
@@ -11,10 +10,8 @@ from matchengine.replication.contracts.state_machine import StateMachine, requir
 from matchengine.replication.sessions import SessionMachine
 from matchengine.util.user_files import expand_home
 
-M = TypeVar("M", bound=StateMachine)
 
-
-def restore(
+def restore[M: StateMachine](
     backup: str | PathLike[str], config: NodeConfig, machine: M, *, prepare: Callable[[M], object] | None = None
 ) -> None:
     """Create the data directory of a new cluster's first node from a file that ``matchengine backup`` has written.

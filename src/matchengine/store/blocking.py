@@ -4,12 +4,10 @@ from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing, contextmanager
 from functools import wraps
 from os import PathLike
-from typing import Any, Concatenate, ParamSpec
+from typing import Any, Concatenate
 
 from matchengine import BlockingClient, MachineClient
 from matchengine.store import client as store
-
-P = ParamSpec("P")
 
 
 class Lease:
@@ -37,7 +35,7 @@ class Lease:
         self._store.run(self._lease.resign())
 
 
-def _holding(
+def _holding[**P](
     method: Callable[Concatenate[store.StoreClient, P], AbstractAsyncContextManager[store.Lease]],
 ) -> Callable[Concatenate[StoreClient, P], AbstractContextManager[Lease]]:
     """The method of the asynchronous client as one for an ordinary ``with``."""

@@ -12,14 +12,12 @@ Each wait begins at the check before it, so a pause of any length uses up at mos
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable
 from operator import itemgetter
-from typing import Any, Final, Literal, TypeAlias, TypeVar
+from typing import Any, Final, Literal
 from weakref import WeakValueDictionary
 
 from msgspec import UNSET, Struct, UnsetType, field
 
 from matchengine import Machine, RejectedError, query, timer
-
-T = TypeVar("T", str, tuple[int, int])
 
 MAX_KEY_LENGTH: Final = 1024
 MIN_TTL_MS: Final = 100
@@ -113,7 +111,7 @@ class Expire(_Command):
     """
 
 
-Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | Release | KeepAlive | Revoke | Expire
+Command = Put | Delete | DeletePrefix | Grant | Acquire | Release | KeepAlive | Revoke | Expire
 
 
 class KeyValue(Struct, frozen=True, gc=False):
@@ -348,7 +346,7 @@ class Store(Machine[Command, int]):
         insort(self.deadlines, (lease.deadline_ns, lease_id))
 
 
-def _remove(ordered: list[T], items: list[T]) -> None:
+def _remove[T: (str, tuple[int, int])](ordered: list[T], items: list[T]) -> None:
     """Remove items from a sorted list.  Each ``del`` moves the rest of the list, so many items go in one pass."""
     if len(items) <= _DELETES_PER_PASS:
         for item in items:
@@ -359,7 +357,7 @@ def _remove(ordered: list[T], items: list[T]) -> None:
         ordered[span] = [item for item in ordered[span] if item not in removed]
 
 
-def _insert(ordered: list[T], items: list[T]) -> None:
+def _insert[T: (str, tuple[int, int])](ordered: list[T], items: list[T]) -> None:
     """Insert items into a sorted list; many of them in one pass, as in :func:`_remove`."""
     if len(items) <= _DELETES_PER_PASS:
         for item in items:

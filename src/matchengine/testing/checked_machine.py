@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from copy import deepcopy
 from itertools import count
-from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, Final, cast
 
 from matchengine.errors import DivergedError, UnstorableStateError
 from matchengine.replication.contracts.levels import newest_levels
@@ -15,18 +15,13 @@ from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.machines.ordering import result_json, state_json
 from matchengine.replication.raft.types import Entry
 
-C = TypeVar("C")
-R = TypeVar("R")
-T = TypeVar("T")
-P = ParamSpec("P")
-
 _CAUSES: Final = (
     "The usual causes are the order of a set, `is` with an object outside the state, data outside the fields, a clock "
     "and random numbers"
 )
 
 
-class CheckedMachine(Generic[C, R]):
+class CheckedMachine[C, R]:
     """Applies commands to ``machine`` at the newest feature levels, without a cluster.
 
     Commands and results travel as JSON, and ``machine.entry`` works.  Each command and query also runs on a twin that
@@ -74,7 +69,7 @@ class CheckedMachine(Generic[C, R]):
             self._require_same_state(action, twin)
         return self._codec.result_in(answer)
 
-    def query(self, method: Callable[Concatenate[Any, P], T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def query[**P, T](self, method: Callable[Concatenate[Any, P], T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a ``@query`` method as a client does, and return its result.
 
         Raises DivergedError if the query changes a field, which the error names, or if the twin gets another result.

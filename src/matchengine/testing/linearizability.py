@@ -10,15 +10,9 @@ A search that would take too long ends with :attr:`Verdict.UNKNOWN`, never with 
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from enum import StrEnum
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
-
-C = TypeVar("C")
-R = TypeVar("R")
-S = TypeVar("S", bound=Hashable)
-K = TypeVar("K", bound=Hashable)
-C_contra = TypeVar("C_contra", contravariant=True)
 
 MAX_STEPS: Final = 1_000_000
 _MAX_CONFLICTS: Final = 4
@@ -33,7 +27,7 @@ class Verdict(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Operation(msgspec.Struct, Generic[C, R], frozen=True, gc=False):
+class Operation[C, R](msgspec.Struct, frozen=True, gc=False):
     """One operation of a history, from ``start`` to ``end`` in any unit that orders all of them.
 
     ``end`` None says that the outcome is unknown: ``result`` counts for nothing, and the operation may take
@@ -47,14 +41,14 @@ class Operation(msgspec.Struct, Generic[C, R], frozen=True, gc=False):
     result: R | None = None
 
 
-class Model(Protocol[C_contra, S, R]):
+class Model[C, S: Hashable, R](Protocol):
     """The object as it behaves when one thing happens at a time.  States are compared and hashed, never changed."""
 
     def initial(self) -> S:
         """The state before the first operation."""
         ...
 
-    def step(self, state: S, call: C_contra) -> tuple[S, R]:
+    def step(self, state: S, call: C) -> tuple[S, R]:
         """The state after ``call`` in ``state``, and the right result; every call has one in every state."""
         ...
 
@@ -63,14 +57,14 @@ class Model(Protocol[C_contra, S, R]):
         ...
 
 
-class Conflict(msgspec.Struct, Generic[S, R], frozen=True):
+class Conflict[S: Hashable, R](msgspec.Struct, frozen=True):
     """A state that could be reached, and the result that the model gives there."""
 
     state: S
     right: R
 
 
-class Explanation(msgspec.Struct, Generic[C, S, R], frozen=True):
+class Explanation[C, S: Hashable, R](msgspec.Struct, frozen=True):
     """Why a history cannot be explained, as small as it gets.
 
     Up to just before the end of ``misfit`` the history is linearizable, with it no more.  ``placed`` is an
@@ -107,7 +101,7 @@ class Judgement(msgspec.Struct, frozen=True):
     explanation: Explanation[Any, Any, Any] | None = None
 
 
-class Report(msgspec.Struct, Generic[K], frozen=True):
+class Report[K: Hashable](msgspec.Struct, frozen=True):
     """The results for all parts of a history."""
 
     parts: Mapping[K, Judgement]
@@ -122,7 +116,9 @@ class Report(msgspec.Struct, Generic[K], frozen=True):
         return Verdict.LINEARIZABLE
 
 
-def check(model: Model[C, S, R], history: Iterable[Operation[C, R]], *, max_steps: int = MAX_STEPS) -> Judgement:
+def check[C, S: Hashable, R](
+    model: Model[C, S, R], history: Iterable[Operation[C, R]], *, max_steps: int = MAX_STEPS
+) -> Judgement:
     """Judge one history, with at most ``max_steps`` steps of the model; ValueError for an end before its start."""
     operations = sorted(history, key=lambda operation: operation.start)
     for operation in operations:
@@ -131,7 +127,7 @@ def check(model: Model[C, S, R], history: Iterable[Operation[C, R]], *, max_step
     return _Search(model, operations, max_steps).run()
 
 
-def check_parts(
+def check_parts[K: Hashable, C, S: Hashable, R](
     model_of: Callable[[K], Model[C, S, R]],
     history: Iterable[Operation[C, R]],
     part_of: Callable[[Operation[C, R]], K],
@@ -150,7 +146,7 @@ def _line(operation: Operation[Any, Any], show: Callable[[object], str]) -> str:
     return f"client {operation.client} [{operation.start}, {end}] {show(operation.call)} -> {result}"
 
 
-class _Frame(msgspec.Struct, Generic[S], frozen=True, gc=False):
+class _Frame[S: Hashable](msgspec.Struct, frozen=True, gc=False):
     """An operation that was placed, and what was before."""
 
     operation: int
@@ -158,7 +154,7 @@ class _Frame(msgspec.Struct, Generic[S], frozen=True, gc=False):
     bits: int
 
 
-class _Search(Generic[C, S, R]):
+class _Search[C, S: Hashable, R]:
     """Events stand in time order in lists whose links are cut and mended as operations are placed and taken back.
 
     The start of operation i is event ``_starts[i]``, its end ``_ends[i]`` (0: none).  Operations of unknown outcome

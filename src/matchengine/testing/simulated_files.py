@@ -13,11 +13,9 @@ import errno
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from matchengine.replication.storage.frames import SECTOR
-
-T = TypeVar("T")
 
 
 class Dice(Protocol):
@@ -27,7 +25,7 @@ class Dice(Protocol):
         """A number in [0, 1)."""
         ...
 
-    def choice(self, seq: Sequence[T], /) -> T:
+    def choice[T](self, seq: Sequence[T], /) -> T:
         """One of the sequence."""
         ...
 

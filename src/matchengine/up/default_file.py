@@ -2,7 +2,7 @@
 
 import re
 from pathlib import Path
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from matchengine.up.venue_file.reading import EXAMPLES
 from matchengine.util.durable_files import make_directory, replace_file
@@ -10,7 +10,7 @@ from matchengine.util.durable_files import make_directory, replace_file
 #: Not in the directory of `venue.toml`: a file that is written later would inherit the example's accounts and keys.
 DEFAULT_VENUE: Final = Path("crypto-data", "venue.toml")
 
-BinanceMarket: TypeAlias = Literal["spot", "futures"]
+type BinanceMarket = Literal["spot", "futures"]
 
 _BINANCE_SPOT: Final = """\
 # The crypto example with the rules of the pytest fixture `binance`. docs/guides/venue.md says what you can add here.

@@ -4,10 +4,10 @@ Replicas may cut the chunks at different places; the bytes are equal.
 """
 
 from collections.abc import Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 #: A small answer is bytes, a large one is a tuple of chunks.
-Answer: TypeAlias = bytes | tuple[bytes, ...]
+type Answer = bytes | tuple[bytes, ...]
 #: For ``isinstance``, where a union would be made anew for every command.
 ANSWER_TYPES: Final = (bytes, tuple)
 

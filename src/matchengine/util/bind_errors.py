@@ -4,12 +4,12 @@ import errno
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.util import system
 
 #: As :func:`socket.getaddrinfo` returns it.
-_Place: TypeAlias = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
+type _Place = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
 
 _REASONS: Final = {
     errno.EADDRINUSE: "the port is in use",

@@ -6,17 +6,15 @@ thread that decodes into that class meanwhile crashes the process.  So every typ
 """
 
 import threading
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
-
-K = TypeVar("K")
 
 #: Reentrant, because the analysis evaluates users' annotations.
 _ANALYSIS: Final = threading.RLock()
 
 
-def prepared(kind: K) -> K:
+def prepared[K](kind: K) -> K:
     """The same type, once msgspec has analysed all classes in it; raises TypeError if msgspec cannot decode it."""
     with _ANALYSIS:
         msgspec.json.Decoder(kind)

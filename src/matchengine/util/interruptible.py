@@ -10,15 +10,13 @@ import threading
 from collections.abc import Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 #: The longest time for which a wait keeps Ctrl-C waiting.
 STEP_S: Final = 0.1
 
 
-class InterruptibleFuture(Future[T]):
+class InterruptibleFuture[T](Future[T]):
     """A future whose waits without a timeout end at Ctrl-C."""
 
     def result(self, timeout: float | None = None) -> T:
@@ -35,7 +33,7 @@ class InterruptibleFuture(Future[T]):
         return super().exception(timeout)
 
 
-def run_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Future[T]:
+def run_on[T](loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Future[T]:
     """Begin ``work`` on the loop of another thread, and return an :class:`InterruptibleFuture` of its result."""
     future = asyncio.run_coroutine_threadsafe(work, loop)
     # asyncio takes no class for it, and a second future would slow every call of a blocking client.

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 
 class Closable(Protocol):
@@ -13,11 +13,7 @@ class Closable(Protocol):
         ...
 
 
-T = TypeVar("T")
-C = TypeVar("C", bound=Closable)
-
-
-def shielded(work: asyncio.Future[T]) -> asyncio.Future[T]:
+def shielded[T](work: asyncio.Future[T]) -> asyncio.Future[T]:
     """A future for the result of ``work``, which goes on if that future is cancelled.
 
     Unlike with ``asyncio.shield``, an error that comes after the cancellation is not logged.
@@ -42,7 +38,7 @@ def shielded(work: asyncio.Future[T]) -> asyncio.Future[T]:
     return waiter
 
 
-async def shield(work: Awaitable[T], given_up: Callable[[], object] = lambda: None) -> T:
+async def shield[T](work: Awaitable[T], given_up: Callable[[], object] = lambda: None) -> T:
     """The result of ``work``.  A caller that is cancelled calls ``given_up()``, and waits until the work has ended."""
     future = asyncio.ensure_future(work)
     try:
@@ -54,7 +50,7 @@ async def shield(work: Awaitable[T], given_up: Callable[[], object] = lambda: No
         raise
 
 
-async def shield_opening(work: Awaitable[C]) -> C:
+async def shield_opening[C: Closable](work: Awaitable[C]) -> C:
     """As :func:`shield`; what was opened for a caller that is cancelled is closed."""
     opening = asyncio.ensure_future(work)
     try:

@@ -7,9 +7,7 @@ open for as long as the call exists, even after its channel is closed.
 
 import asyncio
 from collections.abc import Awaitable
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 def drop_frames(error: BaseException) -> None:
@@ -41,7 +39,7 @@ class WorkInFlight:
         #: The tasks that are inside :meth:`run`, and whether each has been stopped.
         self._tasks: dict[asyncio.Task[Any], bool] = {}
 
-    async def run(self, work: Awaitable[T]) -> T:
+    async def run[T](self, work: Awaitable[T]) -> T:
         """Return the result of ``work``; calls may be nested."""
         task = asyncio.current_task()
         assert task is not None

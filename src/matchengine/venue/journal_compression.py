@@ -4,7 +4,7 @@ gRPC's own compression is off at a node's port, because it would also apply to t
 responses are compressed, and their reader knows the size before it expands them.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from google.protobuf.message import DecodeError
 
@@ -15,14 +15,12 @@ from matchengine.v1 import journal_pb2 as pb
 #: The most that a response may expand to.  A usual one has a few hundred KiB.
 MAX_EXPANDED_BYTES: Final = 16 * 2**20
 
-R = TypeVar("R", pb.BatchesResponse, pb.CheckpointResponse)
-
 
 class UnreadableResponseError(MatchEngineError):
     """A node has sent a compressed response that is damaged, or too large."""
 
 
-def compressed(response: R) -> R:
+def compressed[R: (pb.BatchesResponse, pb.CheckpointResponse)](response: R) -> R:
     """The response in its compressed form; unchanged if it is too large for that."""
     data = response.SerializeToString()
     if len(data) > MAX_EXPANDED_BYTES:
@@ -30,7 +28,7 @@ def compressed(response: R) -> R:
     return type(response)(compressed=compress(data))
 
 
-def expanded(response: R) -> R:
+def expanded[R: (pb.BatchesResponse, pb.CheckpointResponse)](response: R) -> R:
     """The plain form of a response of either form; raises UnreadableResponseError."""
     if not response.compressed:
         return response

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from functools import lru_cache
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
@@ -29,7 +29,6 @@ from matchengine.exchange.types import A_DAY, MAX_INT64, Phase
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 #: The names of all phases, and of the end of a day.
 EVENT_NAMES: Final[dict[int, str]] = {
@@ -67,7 +66,7 @@ class _Change(NamedTuple):
 
 
 #: A date, or the number of a weekday.
-_Day: TypeAlias = date | int
+type _Day = date | int
 
 
 class TradingDays:
@@ -201,14 +200,14 @@ def _zone(name: object) -> ZoneInfo:
     raise ValueError(f"time_zone: {_shown(name)} is not a time zone of the IANA database, such as 'America/New_York'")
 
 
-def _each(fields: Mapping[str, object], field: str, parse: Callable[[str], T], most: int) -> list[T]:
+def _each[T](fields: Mapping[str, object], field: str, parse: Callable[[str], T], most: int) -> list[T]:
     values = fields.get(field, ())
     if isinstance(values, str) or not isinstance(values, Sequence):
         raise ValueError(f"{field}: {_shown(values)} is not a list")  # noqa: TRY004 - a mistake in a user's file
     return _parsed(field, values, parse, most)
 
 
-def _parsed(field: str, values: Sequence[object], parse: Callable[[str], T], most: int) -> list[T]:
+def _parsed[T](field: str, values: Sequence[object], parse: Callable[[str], T], most: int) -> list[T]:
     if len(values) > most:
         raise ValueError(f"{field}: {len(values)} entries are above the limit of {most}")
     found = []

@@ -8,7 +8,7 @@ field, so the reject passes through the log and keeps its position among the ans
 from collections.abc import Callable, Sequence
 from itertools import accumulate, compress, groupby
 from operator import attrgetter, itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -46,7 +46,7 @@ from matchengine.venue.order_attributes import ATTRIBUTES
 from matchengine.venue.typed_futures import packed_amount, packed_position_side, packed_terms
 
 #: The latest instrument with a symbol, also if it is delisted.
-FindInstrument: TypeAlias = Callable[[str], Instrument | None]
+type FindInstrument = Callable[[str], Instrument | None]
 
 #: From this machine level on, all nodes take the packed batches of gateways.
 PACKING_GATEWAYS: Final = 7
@@ -94,7 +94,7 @@ _attributes_of: Final = attrgetter(*ATTRIBUTES)
 _limits_of: Final = attrgetter("max_orders", "max_stop_orders", "max_oco_pairs")
 
 #: The instrument, the first reason against a price or a quantity, and both in its units.
-_Amounts: TypeAlias = tuple[int, int, int, int]
+type _Amounts = tuple[int, int, int, int]
 _NO_AMOUNT: Final = (0, Reason.NONE)
 #: As numbers: to look up a member of an enum takes as long as to read a field of an order.
 _NEW, _CANCEL = int(CommandType.NEW), int(CommandType.CANCEL)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from itertools import compress
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import msgspec
 
@@ -47,11 +47,11 @@ ORDER_STATE: Final = (
     *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
 )
 
-NamedAsset: TypeAlias = Asset | pb.Asset
+type NamedAsset = Asset | pb.Asset
 #: By their numbers.
-Assets: TypeAlias = Mapping[int, NamedAsset]
+type Assets = Mapping[int, NamedAsset]
 NO_ASSETS: Final[Assets] = MappingProxyType({})
-_FindAsset: TypeAlias = Callable[[int], NamedAsset]
+type _FindAsset = Callable[[int], NamedAsset]
 
 
 class TradeRow(msgspec.Struct, gc=False):
@@ -162,7 +162,7 @@ def _set_fields(row: ReportRow) -> dict[str, Any]:
 _ROW_FIELDS: Final = ReportRow.__struct_fields__
 
 #: A node writes the reports of a response straight into its messages.
-_Target: TypeAlias = ReportRow | pb.Report
+type _Target = ReportRow | pb.Report
 
 
 def row_of(report: pb.Report) -> ReportRow:

@@ -7,7 +7,7 @@ import shutil
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import grpc
 import pytest
@@ -31,7 +31,7 @@ from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 TIMEOUT_S = 120
-Run: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
+type Run = Callable[[Coroutine[Any, Any, None]], None]
 
 
 class Counter:

@@ -258,7 +258,7 @@ class Program:
     #: Whether the state has a second sum, which a migration computes from an earlier state.
     has_turnover: bool = False
     #: The version whose state the migrations read, and whose commands if its unit is another.
-    earlier: "Program | None" = None
+    earlier: Program | None = None
     #: What the migration of the state makes of the first slot.
     convert: Callable = lambda held: held
 

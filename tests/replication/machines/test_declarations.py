@@ -21,7 +21,7 @@ class Invoice(pydantic.BaseModel):
 
 class Parcel(msgspec.Struct):
     invoice: Invoice
-    inner: "Parcel | None" = None
+    inner: Parcel | None = None
 
 
 class Letter(msgspec.Struct):

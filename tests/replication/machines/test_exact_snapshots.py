@@ -106,7 +106,7 @@ class Overdue(Pending):
     days: int = 1
 
 
-class Page(msgspec.Struct, Generic[T]):
+class Page(msgspec.Struct, Generic[T]):  # noqa: UP046 - users write it so too
     first: T
 
 
@@ -342,8 +342,8 @@ def test_a_fresh_random_state_comes_back_exactly(search):
 
 
 class Link(msgspec.Struct):
-    left: "Link | None" = None
-    right: "Link | None" = None
+    left: Link | None = None
+    right: Link | None = None
     size: int = 0
 
 

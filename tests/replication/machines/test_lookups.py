@@ -12,7 +12,7 @@ from matchengine.replication.machines.timers import timers_of
 
 class Ledger(msgspec.Struct):
     debts: dict[str, int] = msgspec.field(default_factory=lambda: defaultdict(int))
-    parent: "Ledger | None" = None
+    parent: Ledger | None = None
 
 
 class Bank(Machine[str, int]):

@@ -42,7 +42,7 @@ def machine(command, *fields, **options):
 
 
 class Tree(msgspec.Struct):
-    children: list["Tree"]
+    children: list[Tree]
 
 
 UNCHECKED = Levels(5, 0)

@@ -8,7 +8,6 @@ tests/interop/test_what_we_send.py judges the messages of these runs.  The searc
 
 import random
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from cluster import Cluster, InvariantError, SimServer
 from matchengine.replication.raft.proposals import (
@@ -22,7 +21,7 @@ from matchengine.replication.raft.proposals import (
 from matchengine.replication.raft.ready import ReadReady
 from matchengine.replication.raft.types import Role
 
-Schedule: TypeAlias = Sequence[tuple[str, int]]
+type Schedule = Sequence[tuple[str, int]]
 
 ACTIONS = (
     "commands",

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 from logs import open_log
@@ -17,7 +16,7 @@ from matchengine.testing.memory_stores import MemorySnapshots
 from matchengine.testing.simulated_files import SimulatedFileSystem
 
 SEGMENT_BYTES = 4096
-Entries: TypeAlias = Callable[..., list[Entry]]
+type Entries = Callable[..., list[Entry]]
 
 
 def _entries(first: int, last: int, *, term: int = 1, size: int = 10) -> list[Entry]:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
@@ -17,7 +16,7 @@ from matchengine.replication.storage.snapshots import FileSink, SnapshotFiles
 from matchengine.replication.storage.stable import StableFile
 from matchengine.replication.storage.storage import Storage
 
-Plant: TypeAlias = Callable[[pytest.MonkeyPatch], None]
+type Plant = Callable[[pytest.MonkeyPatch], None]
 
 
 class _Deaf:

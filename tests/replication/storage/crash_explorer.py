@@ -3,7 +3,6 @@
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import TypeVar
 
 import msgspec
 from crash_model import Found, Model, complaint, loss
@@ -16,8 +15,6 @@ from matchengine.replication.raft.types import SnapshotMeta
 from matchengine.replication.storage.storage import Storage
 from matchengine.testing.simulated_files import PowerLoss, no_fault
 from matchengine.testing.simulator.simulated_disk import starts_of_frames
-
-T = TypeVar("T")
 
 
 class CrashError(AssertionError):
@@ -93,7 +90,7 @@ class Life(msgspec.Struct):
         self.spans = [Span(start, len(self.fs.calls), before, after, found.as_model(after))]
         return found
 
-    def _span(self, before: Model, after: Model, work: Callable[[], T]) -> T:
+    def _span[T](self, before: Model, after: Model, work: Callable[[], T]) -> T:
         start = len(self.fs.calls)
         self.spans.append(Span(start, 10**9, before, after, after))
         result = work()

@@ -17,7 +17,6 @@ from functools import cache
 from itertools import islice, product
 from math import prod
 from pathlib import Path
-from typing import TypeAlias, TypeVar
 
 import msgspec
 from crash_trace import Call, Make, Name, RecordingFileSystem, Resize, Sync, SyncDirectory, Write
@@ -29,8 +28,6 @@ from matchengine.replication.storage.frames import SECTOR
 _FOREIGN = b"\xde\xad\xbe\xef" * (SECTOR // 4)
 _UNREAD = (TEMPORARY_SUFFIX, "lock")
 ROOT = Path("/")
-
-T = TypeVar("T")
 
 
 class DiskState(msgspec.Struct, frozen=True):
@@ -135,16 +132,16 @@ def _choices(disk: _Disk, *, is_unread: bool) -> Choices:
     return Choices(tuple(_distinct([len(data) for data in contents])), tuple(sectors))
 
 
-def _distinct(versions: list[T]) -> list[T]:
+def _distinct[T](versions: list[T]) -> list[T]:
     """The oldest first and the newest last, and each of the others once in between."""
     oldest, newest = versions[0], versions[-1]
     between = [version for version in dict.fromkeys(versions) if version not in (oldest, newest)]
     return [oldest, *between, newest] if between or oldest != newest else [oldest]
 
 
-Names: TypeAlias = dict[Path, int]
+type Names = dict[Path, int]
 #: Directories, and the files with their names, in order.
-Outcome: TypeAlias = tuple[frozenset[Path], tuple[tuple[Path, int], ...]]
+type Outcome = tuple[frozenset[Path], tuple[tuple[Path, int], ...]]
 
 
 class Crash:

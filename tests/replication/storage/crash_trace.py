@@ -1,7 +1,6 @@
 """What a workload did to its files: a simulated file system that writes down every call that changes something."""
 
 from pathlib import Path
-from typing import TypeAlias
 
 import msgspec
 
@@ -55,7 +54,7 @@ class SyncDirectory(msgspec.Struct, frozen=True):
     path: Path
 
 
-Call: TypeAlias = Make | Name | Write | Resize | Sync | SyncDirectory
+type Call = Make | Name | Write | Resize | Sync | SyncDirectory
 
 
 class RecordingFileSystem(SimulatedFileSystem):

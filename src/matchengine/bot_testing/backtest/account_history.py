@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 from matchengine.bot_testing.embedded.records import POSITION_SIDES, Fill, FuturesFill
 from matchengine.gateways.web.market.markets import futures_name, is_perpetual
@@ -22,7 +22,7 @@ from matchengine.venue.client.account_fees import fees_in
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.typed_records import ReportType
 
-Cause: TypeAlias = Literal["funding", "liquidation", "other"]
+type Cause = Literal["funding", "liquidation", "other"]
 
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _CAUSES_OF_EVENTS: Final[dict[int, Cause]] = {

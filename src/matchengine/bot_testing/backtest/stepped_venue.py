@@ -4,7 +4,7 @@ import logging
 import socket
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from aiohttp import web
 from msgspec.structs import replace
@@ -17,8 +17,6 @@ from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.up.flows.candle_flow import CANDLES_ENDED, FollowedCandles, PlayedCandles
 from matchengine.up.flows.events import VenueEvent
 from matchengine.up.venue_file.model import VenueFile
-
-T = TypeVar("T")
 
 _SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it must reach no handler
 
@@ -90,7 +88,7 @@ class SteppedVenue(Venue):
         await web.SockSite(runner, listener).start()
         return int(listener.getsockname()[1])
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """The result of a coroutine that runs in the venue's thread."""
         return self._call(work)
 

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.bot_testing.drill.expectations import BotIntent
 from matchengine.bot_testing.drill.judge import is_undecided
@@ -35,7 +35,7 @@ _BREAKS: Final = (DrillFaultKind.DROPPED_STREAMS, DrillFaultKind.SILENT_STREAMS)
 _LATER_KINDS: Final = {DrillFaultKind.LOST_REQUEST, DrillFaultKind.UNKNOWN_ORDER, DrillFaultKind.REQUEST_WEIGHT, *RACES}
 
 #: :func:`market.strike_market` for one venue.
-MarketStrike: TypeAlias = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
+type MarketStrike = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
 
 
 class _MissedError(Exception):

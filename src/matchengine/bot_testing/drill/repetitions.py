@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from math import isclose
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.bot_testing.drill.evidence import Evidence
 from matchengine.bot_testing.drill.record import (
@@ -31,7 +31,7 @@ _SIZE_TOLERANCE: Final = 0.05
 #: Times this close are equal, as a share and in seconds, because timers and networks jitter.
 _JITTER: Final = 0.1
 
-_Likeness: TypeAlias = Callable[[BotRequest, BotRequest], bool]
+type _Likeness = Callable[[BotRequest, BotRequest], bool]
 
 
 class _Pace(NamedTuple):

@@ -9,12 +9,10 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.up.flows.clock import VenueClock
 from matchengine.util import interruptible, real_time
-
-T = TypeVar("T")
 
 #: The real time before the first line of progress, and between two of them.
 PROGRESS_S: Final = 5.0
@@ -77,7 +75,7 @@ def _minute(time_ns: int) -> str:
     return f"{datetime.fromtimestamp(time_ns // 10**9, UTC):%Y-%m-%d %H:%M}"
 
 
-def wait_with_progress(future: Future[T], progress: Callable[[], str], show: Callable[[str], None]) -> T:
+def wait_with_progress[T](future: Future[T], progress: Callable[[], str], show: Callable[[str], None]) -> T:
     """The result of a control in another thread.  During a long wait, ``show`` gets the lines of ``progress``."""
     due_s = real_time.monotonic() + PROGRESS_S
     while not future.done():

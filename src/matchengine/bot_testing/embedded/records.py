@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from typing import Any, Final, Literal, Self, TypeAlias
+from typing import Any, Final, Literal, Self
 
 import msgspec
 
@@ -11,8 +11,8 @@ from matchengine.v1 import futures_pb2
 from matchengine.venue.client.exchange import BUY, SELL
 from matchengine.venue.client.sides import NamedSide
 
-PositionSideName: TypeAlias = Literal["BOTH", "LONG", "SHORT"]
-ConditionalKind: TypeAlias = Literal["STOP", "TAKE_PROFIT", "TRAILING_STOP"]
+type PositionSideName = Literal["BOTH", "LONG", "SHORT"]
+type ConditionalKind = Literal["STOP", "TAKE_PROFIT", "TRAILING_STOP"]
 
 _SIDES: Final = {BUY: BUY, SELL: SELL}
 POSITION_SIDES: Final[dict[int, PositionSideName]] = {

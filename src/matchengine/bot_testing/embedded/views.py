@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,9 +23,6 @@ from matchengine.up.venue_file.model import VenueFile
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 
-_OfOrder = TypeVar("_OfOrder", bound=Fill | OpenOrder)
-_InMarket = TypeVar("_InMarket", bound=Fill | OpenOrder | Position | ConditionalOrder)
-
 
 class Views:
     """The views of the venue of ``file``, whose node is at ``address``.
@@ -40,7 +37,7 @@ class Views:
     def _reader(self, account: str | int) -> ExchangeReader:
         return ExchangeReader(self._address, account=self._file.account_number(account))
 
-    def _with_shown_id(self, record: _OfOrder) -> _OfOrder:
+    def _with_shown_id[OfOrder: Fill | OpenOrder](self, record: OfOrder) -> OfOrder:
         """The record with the order id that the account's bot sees."""
         if not self._file.up.as_binance:
             return record
@@ -145,7 +142,9 @@ def _fill_in(report: pb.Report) -> Fill:
     return FuturesFill.from_report(report) if report.HasField("futures") else Fill.from_report(report)
 
 
-async def _named(reader: ExchangeReader, records: Sequence[_InMarket]) -> list[_InMarket]:
+async def _named[InMarket: Fill | OpenOrder | Position | ConditionalOrder](
+    reader: ExchangeReader, records: Sequence[InMarket]
+) -> list[InMarket]:
     """The records with the symbols that the controls take: a contract has Binance's, unless a spot market has it."""
     listed = {each.symbol: each for each in (await reader.instruments(listed_only=True)).instruments}
     contracts = [symbol for symbol, instrument in listed.items() if is_perpetual(instrument)]

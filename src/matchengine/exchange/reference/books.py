@@ -7,7 +7,7 @@ This module maps that contract onto the reference book's state and stages.
 from collections import Counter, deque
 from collections.abc import Generator, Iterator
 from itertools import chain, islice
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.books import BatchOutcome, Clearance
@@ -40,8 +40,6 @@ from matchengine.exchange.reference.stops import keep_reached_stops
 from matchengine.exchange.reference.triggers import reached_stop
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.exchange.types import Rule, UpdateAction
-
-_Result = TypeVar("_Result")
 
 #: Converts the work budget of ``step`` into yields: the kernel executes about this many commands or fills in the time
 #: that the reference book takes between two yields.
@@ -162,7 +160,7 @@ class ReferenceBooks:
     def turn_back(self, time: int, by: int) -> Iterator[None]:
         return _in_pieces(self._turn_back(time, by))
 
-    def _turn_back(self, time: int, by: int) -> Generator[None, None, None]:
+    def _turn_back(self, time: int, by: int) -> Generator[None]:
         state = self.state
         state.time = time
         for account, at in state.accounts.all_timers():
@@ -360,7 +358,7 @@ class ReferenceBooks:
         return self.state.accounts.positions.get((account, instrument))
 
 
-def _in_pieces(work: Generator[None, None, _Result]) -> Generator[None, None, _Result]:
+def _in_pieces[Result](work: Generator[None, None, Result]) -> Generator[None, None, Result]:
     """Run a generator, and pass on only one in ``_PIECE`` of its yields."""
     try:
         while True:
@@ -368,7 +366,7 @@ def _in_pieces(work: Generator[None, None, _Result]) -> Generator[None, None, _R
                 next(work)
             yield
     except StopIteration as end:
-        result: _Result = end.value
+        result: Result = end.value
         return result
 
 

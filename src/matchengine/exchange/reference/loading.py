@@ -60,7 +60,7 @@ _FLOATING_PEGS: Final = frozenset(peg for peg in Peg if peg > FLOATING)
 _MAX_NOTIONAL: Final = 2**126 - 1
 
 
-def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
+def load_accounts(state: State, reader: ExchangeSnapshotReader) -> Generator[None]:
     """Load the snapshot's counters, its statistics, and its sections from ``sequences`` to ``balances``."""
     accounts = state.accounts
     state.time = reader.time
@@ -106,7 +106,7 @@ def _load_funds(state: State, reader: ExchangeSnapshotReader) -> Iterator[None]:
         yield
 
 
-def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None, None, None]:
+def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None]:
     """Load the tick tables and the open orders: the sections from ``steps`` to ``recorded``."""
     for instrument, start, step in reader.steps():
         state.books[instrument].rules.steps.append((start, step))

@@ -6,7 +6,7 @@ displayed orders, stops and hidden orders.
 
 from collections.abc import Iterator
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -29,7 +29,7 @@ from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.types import A_DAY, MAX_INT64, Rule
 
 #: The queues of floating pegs that currently have a price, each with that price before the orders' own limits apply.
-PegPrices: TypeAlias = list[tuple[int, Queues[Order]]]
+type PegPrices = list[tuple[int, Queues[Order]]]
 
 NO_TRADES: Final = DaySummary(open=0, high=0, low=0, volume=0)
 

@@ -8,32 +8,30 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator
 from itertools import islice
 from operator import indexOf, itemgetter
-from typing import Final, Generic, TypeVar
-
-_Item = TypeVar("_Item")
+from typing import Final
 
 #: The sorted keys are split into blocks of at most this size, so that an insertion shifts one block, not all keys.
 _BLOCK: Final = 512
 _LAST: Final = itemgetter(-1)
 
 
-class Queues(Generic[_Item]):
+class Queues[Item]:
     """Items sorted by key, and in arrival order within a key.  Each item is identified by an integer ``name``."""
 
     __slots__ = ("_blocks", "_queues")
 
     def __init__(self) -> None:
-        self._queues: dict[int, OrderedDict[int, _Item]] = {}
+        self._queues: dict[int, OrderedDict[int, Item]] = {}
         self._blocks: list[list[int]] = []
 
     def __bool__(self) -> bool:
         return bool(self._blocks)
 
-    def __iter__(self) -> Iterator[_Item]:
+    def __iter__(self) -> Iterator[Item]:
         for key in self.ordered_keys():
             yield from self._queues[key].values()
 
-    def first(self) -> _Item | None:
+    def first(self) -> Item | None:
         """The first item, or None."""
         if not self._blocks:
             return None
@@ -48,7 +46,7 @@ class Queues(Generic[_Item]):
         """The highest key, or 0."""
         return self._blocks[-1][-1] if self._blocks else 0
 
-    def at(self, key: int) -> Collection[_Item]:
+    def at(self, key: int) -> Collection[Item]:
         """The items queued under ``key``, in arrival order."""
         return self._queues[key].values() if key in self._queues else ()
 
@@ -62,14 +60,14 @@ class Queues(Generic[_Item]):
             block = self._blocks[place]
             yield from block[bisect_right(block, after) :]
 
-    def after(self, key: int, name: int) -> Iterator[_Item]:
+    def after(self, key: int, name: int) -> Iterator[Item]:
         """The items that come after the item with this key and name."""
         queue = self._queues[key]
         yield from islice(queue.values(), indexOf(queue, name) + 1, None)
         for later in self.ordered_keys(key):
             yield from self._queues[later].values()
 
-    def add(self, key: int, name: int, item: _Item) -> None:
+    def add(self, key: int, name: int, item: Item) -> None:
         """Put an item at the end of its queue."""
         if key not in self._queues:
             self._queues[key] = OrderedDict()

@@ -8,7 +8,7 @@ than one message of the largest size.
 
 import re
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 from zlib import adler32
 
 import msgspec
@@ -23,7 +23,7 @@ MAX_BODY_BYTES: Final = 16_384
 DATA_FIELDS: Final = {89: 93} | {tag: tag - 1 for tag in (91, 96, 213, *range(349, 366, 2), 446, 619, 622)}
 
 #: Tag and value.
-Fields: TypeAlias = Iterable[tuple[int, str | int]]
+type Fields = Iterable[tuple[int, str | int]]
 
 _BEGINNING: Final = b"8=FIX"
 _HEAD: Final = re.compile(rb"8=([^\x01]{1,16})\x019=([0-9]{1,6})\x01")

@@ -7,7 +7,7 @@ first field on; what is missing comes last.
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.gateways.fix.codec import DATA_FIELDS, Message
 from matchengine.gateways.fix.tags import Tag
@@ -15,7 +15,7 @@ from matchengine.gateways.fix.times import parse_date, parse_time
 
 #: The highest tag of FIX 4.4.
 LAST_TAG: Final = 956
-_Parse: TypeAlias = Callable[[str], object]
+type _Parse = Callable[[str], object]
 
 
 class SessionRejectReason(NamedTuple):

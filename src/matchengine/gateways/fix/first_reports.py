@@ -7,7 +7,7 @@ because the client may have used it before or since.  So a report has to agree w
 import time
 from contextlib import aclosing
 from decimal import Decimal
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_session import SECOND
@@ -27,7 +27,7 @@ _MAX_DISTANCE: Final = 10_000
 _ACCURACY_NS: Final = 2 * SECOND
 
 #: The ExecType of a report, and the ClOrdID of its order.
-_Key: TypeAlias = tuple[str, str]
+type _Key = tuple[str, str]
 
 
 class FirstReports:

@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.errors import GapError, RefusedError
 from matchengine.gateways.fix import market_entries as market
@@ -62,8 +62,8 @@ _MAX_LEVELS: Final = 1_000
 _CATCH_UP_S: Final = 5.0
 
 #: The type of a request, and the id that the client has given it.
-_RequestName: TypeAlias = tuple[str, str]
-_Publisher: TypeAlias = Callable[[], Awaitable[None]]
+type _RequestName = tuple[str, str]
+type _Publisher = Callable[[], Awaitable[None]]
 
 
 class _Wish(NamedTuple):

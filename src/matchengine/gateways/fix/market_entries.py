@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from decimal import Decimal, localcontext
 from math import inf
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.gateways.fix.codec import BEGIN
 from matchengine.gateways.fix.fix42 import FIX_42
@@ -52,7 +52,7 @@ class EntryName(NamedTuple):
 
 
 #: The other fields of each entry.
-MarketEntries: TypeAlias = dict[EntryName, Body]
+type MarketEntries = dict[EntryName, Body]
 
 
 def book_of(bids: Iterable[pb.Level], asks: Iterable[pb.Level], types: Collection[str]) -> MarketEntries:

@@ -6,7 +6,7 @@ unique only among open orders, so neither a rejection nor an order in another ma
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
@@ -16,14 +16,11 @@ from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_checks import find_order
 
-K = TypeVar("K")
-T = TypeVar("T")
-
 #: Reads of one session that are in flight.  Each counts against the gateway's quota of open calls at the node.
 _MAX_READS: Final = 32
 
 
-async def read_together(read: Callable[[K], Awaitable[T]], keys: Sequence[K]) -> dict[K, T | GapError]:
+async def read_together[K, T](read: Callable[[K], Awaitable[T]], keys: Sequence[K]) -> dict[K, T | GapError]:
     """The result of ``read`` for each key, in shared round trips.  Any error other than GapError ends all reads."""
 
     async def result_for(key: K) -> T | GapError:

@@ -5,7 +5,7 @@ request names has to be the order's.
 """
 
 from decimal import Decimal
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix.codec import Message
@@ -30,7 +30,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import ReportRow
 
 #: Values by their tags.
-FixTerms: TypeAlias = dict[int, str]
+type FixTerms = dict[int, str]
 
 _EXPIRIES: Final = (Tag.ExpireTime, Tag.ExpireDate)
 #: In the order in which they are checked: a field that names a term says more than the type that follows from it.

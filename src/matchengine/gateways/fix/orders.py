@@ -8,7 +8,7 @@ left to the exchange, which names the first broken rule.
 from collections.abc import Callable, Mapping
 from decimal import Decimal
 from itertools import filterfalse
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix.codec import Message
@@ -20,7 +20,7 @@ from matchengine.gateways.fix.times import parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Fields of a protobuf message by their names.  To make it of these is quicker than to set them one by one.
-_Fields: TypeAlias = dict[str, Any]
+type _Fields = dict[str, Any]
 
 #: OrderID (37) of an order that has none.
 NO_ORDER: Final = "NONE"

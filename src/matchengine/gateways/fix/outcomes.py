@@ -9,7 +9,7 @@ import logging
 import time
 from collections.abc import Callable, Iterable, Sequence
 from itertools import takewhile
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
@@ -40,7 +40,7 @@ _FEW_REQUESTS: Final = 64
 
 #: What a message is answered with: the status of an order as it was read or as it has ended, a rejection, a finished
 #: answer, or a refusal because of the retention.  None if the feed has the answer.
-Outcome: TypeAlias = pb.OrderResponse | ReportRow | FixRequest | OutgoingMessage | GapError | None
+type Outcome = pb.OrderResponse | ReportRow | FixRequest | OutgoingMessage | GapError | None
 
 
 class Outcomes:

@@ -4,7 +4,7 @@ Rules of this file.  What a message says about an order comes from one full repo
 """
 
 import uuid
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.exchange.full_reports import ReportStatus, ReportType
 from matchengine.gateways.fix.codec import Message, pack
@@ -18,7 +18,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.typed_records import ReportRow
 
-Body: TypeAlias = list[tuple[int, str | int]]
+type Body = list[tuple[int, str | int]]
 
 EXECUTION_REPORT: Final = "8"
 CANCEL_REJECT: Final = "9"

@@ -40,7 +40,7 @@ from matchengine.gateways.web.server.connection_limits import HttpConnection
 from matchengine.gateways.web.server.lacking import OTHER_PRODUCTS, ROUTES, lacking
 from matchengine.gateways.web.server.operations import (
     ApiOperation,
-    P,
+    Part,
     keyed_call,
     public_call,
     require_milliseconds,
@@ -176,7 +176,7 @@ async def _body_of(request: web.BaseRequest) -> str:
     return body.decode("utf-8", "replace")
 
 
-async def _operate(
+async def _operate[P: Part](
     product: Spot | Futures, part: P, operation: ApiOperation[P], request: web.BaseRequest, client: str
 ) -> web.Response:
     """Answer a request, which counts for the limits of ``product``."""
@@ -330,7 +330,7 @@ async def _no_such_control(
     raise unsupported(detail, HTTPStatus.NOT_FOUND)
 
 
-def _routes_of(product: Spot | Futures, part: P, operations: Sequence[ApiOperation[P]]) -> Iterator[Route]:
+def _routes_of[P: Part](product: Spot | Futures, part: P, operations: Sequence[ApiOperation[P]]) -> Iterator[Route]:
     for each in operations:
         methods = _GET if each.method == "GET" else (each.method,)
         answer = partial(_operate, product, part, each)

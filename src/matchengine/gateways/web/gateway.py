@@ -4,7 +4,6 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
-from typing import TypeVar
 
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.futures.futures import Futures
@@ -18,8 +17,6 @@ from matchengine.replication.auth.directory import CredentialsError
 from matchengine.v1 import exchange_pb2 as pb
 
 logger = logging.getLogger(__name__)
-
-F = TypeVar("F", bound=SharedFeed)
 
 
 class WebGateway:
@@ -157,7 +154,7 @@ class WebGateway:
         """Send the candles that have ended by the clock, without waiting for the next tick."""
         await self._with_feeds(self._trades(), TradeFeed.tell_ended_candles)
 
-    async def _with_feeds(self, feeds: Sequence[F], act: Callable[[F], Awaitable[None]]) -> None:
+    async def _with_feeds[F: SharedFeed](self, feeds: Sequence[F], act: Callable[[F], Awaitable[None]]) -> None:
         """``act(feed)`` for each feed.  An unused one must not end while it waits for its turn, or that would fail."""
         if not feeds:
             return

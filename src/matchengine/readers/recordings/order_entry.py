@@ -6,7 +6,7 @@ order if they follow price-time priority among the known orders, and otherwise r
 
 from bisect import bisect_left, insort
 from collections.abc import Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.exchange.types import Side
 from matchengine.readers.recordings.workload import Origins, cancel, new_order, reduce, reenter
@@ -17,7 +17,7 @@ MAX_ORDER_ID: Final = 2**62
 MAX_SIZE: Final = 2**32
 
 #: (rank, quantity) of each visible price level, the best first.
-BookLevels: TypeAlias = list[tuple[int, int]]
+type BookLevels = list[tuple[int, int]]
 
 
 class Part(NamedTuple):

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.errors import InputError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
@@ -41,7 +41,7 @@ ORIGINS: Final = ("time", "message", "unexplained")
 #: Those of all columns that have decimal numbers.
 DECIMALS: Final = ("price", "quantity", "stop_price", "activation_price", "amount")
 #: The values of each column; None for an empty cell.  Prices and quantities are decimal strings.
-OrderColumns: TypeAlias = dict[str, list[Any]]
+type OrderColumns = dict[str, list[Any]]
 
 _ACTIONS: Final = ("cancel", "new", "reduce", "replace")
 _SIDES: Final = {"buy": Side.BUY, "sell": Side.SELL}

@@ -6,7 +6,7 @@ instead.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import grpc
 
@@ -15,7 +15,7 @@ from matchengine.replication.auth.expiry import CertificateExpiry, end_in_pem
 from matchengine.replication.auth.identity import Identity
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 
-_Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+type _Context = grpc.aio.ServicerContext[Any, Any]
 
 #: The metadata key under which HashiCorp Raft's process passes the expiry time of the caller's certificate; see
 #: ``access.go``.

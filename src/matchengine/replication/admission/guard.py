@@ -9,7 +9,7 @@ import asyncio
 from abc import abstractmethod
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 import grpc
 from google.protobuf.message import Message
@@ -29,7 +29,7 @@ from matchengine.replication.auth.method_roles import LeastRole, least_role, rol
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 from matchengine.util.link_timeout import transfer_s
 
-FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
+type FindIdentity = Callable[[CallContext], Identity | None]
 
 #: The metadata key under which HashiCorp Raft's process passes the caller's identity.  ``proxy.go`` overwrites any
 #: value that a client sends under this key.

@@ -13,16 +13,16 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import CancelledError, Future
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 import grpc
 
 from matchengine.util.interruptible import is_on, run_on
 from matchengine.util.shielding import shield
 
-CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+type CallContext = grpc.aio.ServicerContext[Any, Any]
 #: Serves a call, given its request (or request stream) and its context.  It writes streamed responses to the context.
-Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
+type Serve = Callable[[Any, CallContext], Awaitable[Any]]
 
 #: Takes the place of a single request that cannot be parsed.
 UNPARSABLE: Final = object()

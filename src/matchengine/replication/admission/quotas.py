@@ -14,7 +14,7 @@ import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import CALLER, CLIENT
@@ -22,8 +22,6 @@ from matchengine.replication.admission.request_memory import NodeMemory, Request
 from matchengine.replication.auth.identity import is_client
 from matchengine.replication.sessions import SessionAnswer, SessionMachine
 from matchengine.util.shielding import shield
-
-T = TypeVar("T")
 
 #: Once this many clients are tracked, a new client triggers a sweep that drops all clients whose bucket is full.
 _MAX_CLIENTS: Final = 8192
@@ -266,7 +264,7 @@ class Turn:
         #: The theoretical arrival time: when the client will have paid off its past work.
         self._due_s = 0.0
 
-    def timed(self, query: Callable[[], T], *, is_copy: bool = False) -> Callable[[], T]:
+    def timed[T](self, query: Callable[[], T], *, is_copy: bool = False) -> Callable[[], T]:
         """Wrap ``query`` to charge its CPU time, at ``COPY_SHARE`` if ``is_copy``; it may run on any thread."""
 
         def run() -> T:

@@ -5,14 +5,14 @@ most, not open to all.  Only a user's own service can name another role.
 """
 
 from collections.abc import Callable, Collection
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.replication.auth.identity import AccessRole
 
 #: A role, or several of which any will do.
-Roles: TypeAlias = AccessRole | tuple[AccessRole, ...]
+type Roles = AccessRole | tuple[AccessRole, ...]
 #: The least role for a method, or a function that finds it for a single request.
-LeastRole: TypeAlias = Roles | Callable[[Any], Roles]
+type LeastRole = Roles | Callable[[Any], Roles]
 
 _VIEWER, _TRADER, _ADMIN, _NODE, _FUNDER, _GUEST = AccessRole
 _EITHER: Final = (_TRADER, _FUNDER)

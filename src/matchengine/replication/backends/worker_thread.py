@@ -3,11 +3,9 @@
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from typing import Any, TypeVar
+from typing import Any
 
 from matchengine.replication.contracts.backend import Failure, Settle
-
-T = TypeVar("T")
 
 
 class WorkerThread:
@@ -19,11 +17,11 @@ class WorkerThread:
         self._writer = ThreadPoolExecutor(1, thread_name_prefix="matchengine-writer")
         self._writing: Future[Any] | None = None
 
-    def run(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def run[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """Run ``work()`` and report on the loop's thread."""
         self._submit(self._executor, work, done)
 
-    def write(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def write[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """The same on the thread for writing."""
         self._writing = self._submit(self._writer, work, done)
 
@@ -34,7 +32,7 @@ class WorkerThread:
             return True
         return not (await asyncio.to_thread(wait, [writing], timeout_s)).not_done
 
-    def _submit(self, executor: ThreadPoolExecutor, work: Callable[[], T], done: Settle[T]) -> Future[T]:
+    def _submit[T](self, executor: ThreadPoolExecutor, work: Callable[[], T], done: Settle[T]) -> Future[T]:
         def finished(future: Future[T]) -> None:
             try:
                 self._loop.call_soon_threadsafe(_report, future, done)
@@ -51,7 +49,7 @@ class WorkerThread:
             executor.shutdown(wait=False, cancel_futures=True)
 
 
-def _report(future: Future[T], done: Settle[T]) -> None:
+def _report[T](future: Future[T], done: Settle[T]) -> None:
     if future.cancelled():
         return
     error = future.exception()

@@ -10,7 +10,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from math import inf
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import MatchEngineError, StoppedError
 from matchengine.replication.client.pace import Pace, TooLateError
@@ -29,10 +29,8 @@ MAX_UNARY_BYTES: Final = 384 * 1024
 #: Looking for expired calls takes at most this share of the client's time, however long the queue is.
 _EXPIRY_SHARE: Final = 0.1
 
-T = TypeVar("T")
 
-
-class Call(Generic[T]):
+class Call[T]:
     """A call that needs ``room`` in a batch.  Its ``future`` gets the result, or TimeoutError after ``timeout_s``."""
 
     __slots__ = ("deadline_s", "future", "is_sent", "room", "timeout_s", "unary_bytes")
@@ -63,9 +61,6 @@ class Call(Generic[T]):
             self.future.set_exception(error)
 
 
-C = TypeVar("C", bound=Call[Any])
-
-
 def fail_all(calls: Iterable[Call[Any]], error: Exception) -> None:
     """Raise ``error`` in each of the callers that has not given up."""
     for call in calls:
@@ -87,14 +82,14 @@ class Window:
     call_s = 0.0
 
 
-class _Batch(NamedTuple, Generic[C]):
+class _Batch[C: Call[Any]](NamedTuple):
     calls: list[C]
     #: At most the room of a full batch.
     room: float
     unary_bytes: int
 
 
-class Batcher(Generic[C]):
+class Batcher[C: Call[Any]]:
     """Gives ``send`` the waiting calls in batches of at most ``max_room``, as far as the ``window`` allows.
 
     ``send`` returns the calls that have to be sent again, which keep their place ahead of all that wait.  Batches that

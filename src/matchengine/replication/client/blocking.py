@@ -17,7 +17,7 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, closing, nullcontext
 from functools import wraps
 from types import TracebackType
-from typing import Any, ClassVar, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
+from typing import Any, ClassVar, Concatenate, Self, cast
 
 from matchengine.errors import RefusedError
 from matchengine.replication.client.commands.opening import Opening
@@ -27,13 +27,8 @@ from matchengine.util.collector import is_collecting, watch_collector
 from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.real_time import keep_real_time
 
-T = TypeVar("T")
-P = ParamSpec("P")
-X = TypeVar("X", bound=AbstractAsyncContextManager[Any])
-Y = TypeVar("Y", bound=AbstractAsyncContextManager[Any])
 
-
-class BlockingClient(Generic[X]):
+class BlockingClient[X: AbstractAsyncContextManager[Any]]:
     """The base class of blocking clients: an asynchronous ``client``, and the thread that it lives on while it is open.
 
     For a blocking version of your own client, derive a class and make its methods with :meth:`calling` and
@@ -61,7 +56,7 @@ class BlockingClient(Generic[X]):
         self._is_closed = False
 
     @staticmethod
-    def calling(
+    def calling[Y: AbstractAsyncContextManager[Any], **P, T](
         method: Callable[Concatenate[Y, P], Coroutine[Any, Any, T]],
     ) -> Callable[Concatenate[BlockingClient[Y], P], T]:
         """Turn a coroutine method of the asynchronous client into a method that returns its result."""
@@ -73,13 +68,13 @@ class BlockingClient(Generic[X]):
         return call
 
     @staticmethod
-    def iterating(
+    def iterating[Y: AbstractAsyncContextManager[Any], **P, T](
         method: Callable[Concatenate[Y, P], AsyncIterable[T]],
-    ) -> Callable[Concatenate[BlockingClient[Y], P], Generator[T, None, None]]:
+    ) -> Callable[Concatenate[BlockingClient[Y], P], Generator[T]]:
         """Turn a method that returns an asynchronous generator into a method that returns an ordinary generator."""
 
         @wraps(method)
-        def call(self: BlockingClient[Y], /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        def call(self: BlockingClient[Y], /, *args: P.args, **kwargs: P.kwargs) -> Generator[T]:
             elements = aiter(method(self._client, *args, **kwargs))
             return self._iterate(cast("AsyncGenerator[T]", elements))
 
@@ -188,7 +183,7 @@ class BlockingClient(Generic[X]):
         else:
             interruptible.run_on(loop, work)
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the client's thread and return its result.  Ctrl-C cancels it."""
         owner = self._owner
         owner._has_had_calls = True
@@ -201,7 +196,7 @@ class BlockingClient(Generic[X]):
             raise
         return self._run(work)
 
-    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+    def _run[T](self, work: Coroutine[Any, Any, T]) -> T:
         if threading.current_thread() is self._owner._thread:
             work.close()
             raise RefusedError("cannot block on the client's own thread, for example in a callback of submit()")
@@ -211,7 +206,7 @@ class BlockingClient(Generic[X]):
         finally:
             future.cancel()
 
-    def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+    def _give[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
         """Begin ``work`` on the client's thread, and start the thread if there is none."""
         try:
             self._require_own_process()
@@ -247,7 +242,7 @@ class BlockingClient(Generic[X]):
         self._loop = made.result()
         return self._loop
 
-    def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
+    def _iterate[T](self, elements: AsyncGenerator[T]) -> Generator[T]:
         """Yield the ``elements``, fetching each on the client's thread only when the caller asks for it."""
         step: asyncio.Task[Any] | None = None
 
@@ -295,7 +290,7 @@ def _run_loop(made: Future[asyncio.AbstractEventLoop]) -> None:
         loop.run_forever()
 
 
-async def _next(elements: AsyncGenerator[T]) -> list[T]:
+async def _next[T](elements: AsyncGenerator[T]) -> list[T]:
     """The next element in a list, which is empty at the end: a future should not carry StopAsyncIteration."""
     try:
         return [await anext(elements)]

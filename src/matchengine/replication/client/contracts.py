@@ -5,11 +5,9 @@ simulator on its own network.  Each ``done`` is called once, after the call has 
 """
 
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from matchengine.errors import MatchEngineError
-
-T_contra = TypeVar("T_contra", contravariant=True)
 
 #: After this many seconds without an answer, a client looks for another node.  Also the time limit of a probe.
 ATTEMPT_S: Final = 1.0
@@ -96,18 +94,18 @@ class SessionWorld(Nodes, Protocol):
         ...
 
 
-class SessionOwner(Protocol[T_contra]):
+class SessionOwner[T](Protocol):
     """The owner of a session: opens its streams and gets its answers.  ``T`` is the type of tickets."""
 
     def open_stream(self, address: str) -> CommandStream:
         """Open a stream to the node; it reports to :class:`client.commands.failover.SessionDriver`."""
         ...
 
-    def sliced(self, ticket: T_contra, response: Any, known: int) -> None:
+    def sliced(self, ticket: T, response: Any, known: int) -> None:
         """Take a slice of an answer other than the last; its first ``known`` units were already delivered."""
         ...
 
-    def answered(self, ticket: T_contra, response: Any, known: int) -> None:
+    def answered(self, ticket: T, response: Any, known: int) -> None:
         """Take an answer or its last slice; its first ``known`` units were already delivered."""
         ...
 

@@ -11,7 +11,7 @@ not executed and never will be.  After UnknownOutcomeError it may still take eff
 
 from collections.abc import Callable, Mapping
 from enum import StrEnum
-from typing import Any, Final, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -23,8 +23,6 @@ from matchengine.replication.raft.status import PeerStatus, ServerStatus
 from matchengine.replication.raft.types import Configuration, Index, Position, Role, Server, ServerId, Term
 from matchengine.util.answers import Answer
 from matchengine.util.histogram import Histogram
-
-T = TypeVar("T")
 
 #: The log and ``cluster status`` name a disk whose syncs take longer, and so does an alert in ``ops/alerts.yml``.
 SLOW_SYNC_US: Final = 100_000
@@ -53,8 +51,8 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 #: Called once, with the result or with a :class:`Failure`.
-Settle: TypeAlias = Callable[[T | Failure], None]
-Done: TypeAlias = Settle[Outcome]
+type Settle[T] = Callable[[T | Failure], None]
+type Done = Settle[Outcome]
 
 _NO_LEADER: Final = SoftState(Role.FOLLOWER, 0, "", "")
 #: Every other refusal is a RefusedError.
@@ -206,7 +204,7 @@ class LocalReplica(Protocol):
         """
         ...
 
-    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+    def examine[T](self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """Run ``query()``, a long read of the state machine; done with the applied index and the result.
 
         BusyError while a snapshot replaces the state.

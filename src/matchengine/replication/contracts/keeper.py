@@ -5,13 +5,12 @@ snapshot, behind which the log is cut, is not written before they are durable up
 """
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from matchengine.replication.raft.types import Index
 
 #: Work for the disk.  Jobs run one after the other, in the order in which they were returned, on the thread that writes
 #: snapshots and while entries are applied.  An exception stops the node.  After a stop, the last ones may never run.
-Job: TypeAlias = Callable[[], None]
+type Job = Callable[[], None]
 
 
 class Keeper:

@@ -7,7 +7,7 @@ on whatever thread it runs.  Each call gets a copy: a change that outlived the c
 import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import Context, copy_context
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.state_machine import (
@@ -19,9 +19,6 @@ from matchengine.replication.contracts.state_machine import (
     bytes_to_copy,
 )
 from matchengine.replication.raft.types import Entry
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class ProgramContext:
@@ -36,7 +33,7 @@ class ProgramContext:
         captured.run(_unshare_decimal_context)
         self._captured = captured
 
-    def run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """The result of one call."""
         return self._copy().run(function, *args, **kwargs)
 

@@ -11,7 +11,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 import grpc
 
@@ -46,7 +46,7 @@ _MAX_WAITING: Final = 65_536
 _NEVER_NS: Final = 2**63 - 1
 
 #: The checksums that each voter has sent with its time.
-_Told: TypeAlias = dict[ServerId, Mapping[str, Checksum]]
+type _Told = dict[ServerId, Mapping[str, Checksum]]
 
 
 class ClockWatch:

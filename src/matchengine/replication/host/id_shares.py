@@ -22,7 +22,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterable, Mapping
 from heapq import nlargest
 from operator import itemgetter
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_ids import REMEMBERED_S
@@ -42,7 +42,7 @@ _HEAVIEST: Final = 10
 _MEBIBYTE: Final = 2**20
 
 #: A caller and one of the accounts for which it sends keys; the account is None for the caller's total.
-_Holder: TypeAlias = tuple[str, int | None]
+type _Holder = tuple[str, int | None]
 
 
 class Reservation(NamedTuple):

@@ -6,7 +6,7 @@ import logging
 import time
 from collections.abc import Callable, Coroutine
 from contextvars import Context, copy_context
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import BusyError, NotLeaderError, StoppedError
 
@@ -17,7 +17,7 @@ _FIRST_PAUSE_S: Final = 0.1
 _MAX_PAUSE_S: Final = 10.0
 _NOT_LEADING: Final = (NotLeaderError, StoppedError)
 
-_Work: TypeAlias = Coroutine[Any, Any, object]
+type _Work = Coroutine[Any, Any, object]
 
 
 class _Callback(NamedTuple):

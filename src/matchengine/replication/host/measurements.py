@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from functools import reduce
 from itertools import permutations
 from time import perf_counter_ns
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import grpc
 from google_crc32c import extend
@@ -299,7 +299,7 @@ class CountedCalls:
 # What a service adds to the metrics of its node.
 
 #: Returns a number, or a number for each value of the metric's label.
-ReadMetric: TypeAlias = Callable[[], float | Mapping[str, float]]
+type ReadMetric = Callable[[], float | Mapping[str, float]]
 
 
 class Metric(NamedTuple):

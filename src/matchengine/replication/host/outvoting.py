@@ -7,7 +7,7 @@ different point, and the whole cluster would stop.
 
 from collections.abc import Mapping
 from itertools import combinations
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from matchengine.replication.raft.types import ServerId
 
@@ -19,7 +19,7 @@ class Point(NamedTuple):
     kind: str
 
 
-Checksums: TypeAlias = Mapping[Point, bytes]
+type Checksums = Mapping[Point, bytes]
 
 
 class Verdict(NamedTuple):

@@ -6,7 +6,7 @@ A plain HashiCorp Raft leader has no Peer service, so its read index comes from 
 import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import grpc
 import msgspec
@@ -34,8 +34,6 @@ from matchengine.v1.cluster_pb2 import (
 from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.wire import raft_admin_pb2
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
-
-T = TypeVar("T")
 
 _LOST_LEADER: Final = "its leader at {} is out of reach, or has ceased to lead"
 
@@ -73,7 +71,7 @@ class LocalMember(Protocol):
         """False while a command is half executed, or another thread uses the state."""
         ...
 
-    async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
+    async def examine_copy[T](self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
         """Call ``copy()`` in a pause, then the function that it returns; returns the applied index and the result."""
         ...
 
@@ -94,7 +92,7 @@ class LocalMember(Protocol):
         ...
 
 
-def settler(future: asyncio.Future[T]) -> Settle[T]:
+def settler[T](future: asyncio.Future[T]) -> Settle[T]:
     """A callback that completes ``future``, unless it was cancelled."""
 
     def settle(result: T | Failure) -> None:

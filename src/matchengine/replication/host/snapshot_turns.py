@@ -15,7 +15,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from matchengine.errors import MatchEngineError, NothingNewError, StoppedError, UnstorableStateError
 from matchengine.replication.host.peer_calls import LocalMember
@@ -33,7 +33,7 @@ from matchengine.v1.cluster_pb2 import SnapshotTurnRequest, SnapshotTurnResponse
 logger = logging.getLogger(__name__)
 
 #: Asks a voter with a timeout in seconds; returns None if it does not answer, or its version has no turns.
-AskVoter: TypeAlias = Callable[[Server, SnapshotTurnRequest, float], Awaitable[SnapshotTurnResponse | None]]
+type AskVoter = Callable[[Server, SnapshotTurnRequest, float], Awaitable[SnapshotTurnResponse | None]]
 
 _POLL_S: Final = 0.25
 #: The timeout for one step of a turn is twice the expected pause, and at least this long.

@@ -1,7 +1,7 @@
 """What the ingress needs from the node behind it, from a stream's transport, and from the event loop."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.raft.types import Index
@@ -162,35 +162,29 @@ class CommandRequest(Sliceable, Protocol):
         ...
 
 
-Q = TypeVar("Q")
-Q_contra = TypeVar("Q_contra", contravariant=True)
-R_co = TypeVar("R_co", covariant=True)
-R_contra = TypeVar("R_contra", contravariant=True)
-
-
-class Commands(Protocol[Q_contra, R_co]):
+class Commands[Q, R](Protocol):
     """How the requests of one method become proposals, and their outcomes responses."""
 
-    async def propose(self, request: Q_contra) -> PendingOutcome:
+    async def propose(self, request: Q) -> PendingOutcome:
         """Check and propose; raises MatchEngineError when nothing was proposed."""
         ...
 
-    def slices(self, request: Q_contra, outcome: Outcome) -> AsyncIterator[R_co]:
+    def slices(self, request: Q, outcome: Outcome) -> AsyncIterator[R]:
         """The responses to ``request``, whose entry was applied; yields to other work about every millisecond."""
         ...
 
-    async def whole(self, request: Q_contra, outcome: Outcome, limit: int) -> R_co:
+    async def whole(self, request: Q, outcome: Outcome, limit: int) -> R:
         """The whole answer to ``request`` in one response; raises TooLargeError if it exceeds ``limit`` bytes."""
         ...
 
 
-class StreamTransport(Protocol[R_contra]):
+class StreamTransport[R](Protocol):
     """The server's end of one bidirectional stream."""
 
     def read(self) -> Awaitable[Any]:
         """The next request, or the transport's end-of-stream marker."""
         ...
 
-    def write(self, response: R_contra) -> Awaitable[None]:
+    def write(self, response: R) -> Awaitable[None]:
         """Send a response; returns when the transport is ready for the next one."""
         ...

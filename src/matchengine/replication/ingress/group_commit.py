@@ -9,14 +9,14 @@ group was sent.  Commands are proposed in the order in which they arrived.
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S, Scheduler, Timer
 from matchengine.replication.ingress.contracts import CallBacklog
 
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
-ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
+type ProposeEntry = Callable[[bytes, Done, bytes], None]
 
 #: A command of at least this size costs more than a round of replication, so it does not wait for others.
 LARGE_BYTES: Final = 4 * 1024

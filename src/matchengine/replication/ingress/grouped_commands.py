@@ -11,7 +11,7 @@ commands waits, and the backend limits the bytes in flight.
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -34,7 +34,7 @@ from matchengine.replication.sessions import (
 from matchengine.replication.sessions.deadlines import earliest_deadline
 
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
-Propose: TypeAlias = Callable[[bytes, Done], None]
+type Propose = Callable[[bytes, Done], None]
 
 
 class GroupLimits(msgspec.Struct, frozen=True):

@@ -6,7 +6,7 @@ to 127, and nodes send the higher ones.  This module treats the batch in ORDERS 
 
 from enum import IntEnum
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -168,8 +168,8 @@ class ErrorFrame(msgspec.Struct, frozen=True, gc=False):
         return _frame(FrameType.ERROR, _ERROR.pack(self.code, len(leader)) + leader + self.text.encode())
 
 
-ClientFrame: TypeAlias = Open | Resume | Orders | KeepAlive | Close
-ServerFrame: TypeAlias = SessionReply | ReportsFrame | ErrorFrame
+type ClientFrame = Open | Resume | Orders | KeepAlive | Close
+type ServerFrame = SessionReply | ReportsFrame | ErrorFrame
 
 
 def _frame(kind: FrameType, body: bytes) -> bytes:

@@ -6,13 +6,10 @@ holds a bounded number of reads and bytes, even if its client never reads the re
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from matchengine.errors import BusyError, MatchEngineError
 from matchengine.replication.ingress.contracts import Signal
-
-Q = TypeVar("Q")
-R = TypeVar("R")
 
 #: A stream stops reading messages while this many reads have no result written yet.
 MAX_OPEN_READS: Final = 1024
@@ -20,7 +17,7 @@ MAX_OPEN_READS: Final = 1024
 MAX_UNSENT_BYTES: Final = 4 * 2**20
 
 
-class ReadTransport(Protocol[Q, R]):
+class ReadTransport[Q, R](Protocol):
     """The node's end of one stream, and the methods that serve its reads."""
 
     def read(self) -> Awaitable[Sequence[Q]]:
@@ -40,7 +37,7 @@ class ReadTransport(Protocol[Q, R]):
         ...
 
 
-class ReadStream(Generic[Q, R]):
+class ReadStream[Q, R]:
     """One stream of reads.  Its owner runs :meth:`read` and :meth:`write` concurrently, until :meth:`write` ends."""
 
     def __init__(self, transport: ReadTransport[Q, R], new_signal: Callable[[], Signal]) -> None:

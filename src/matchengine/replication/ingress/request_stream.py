@@ -8,7 +8,7 @@ client that retries in order loses nothing.
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -22,11 +22,8 @@ from matchengine.util.answers import size_of
 MAX_OUTSTANDING: Final = 64
 MAX_OUTSTANDING_BYTES: Final = 16 * 1024 * 1024
 
-Q = TypeVar("Q", bound=CommandRequest)
-R = TypeVar("R")
 
-
-async def answer(commands: Commands[Q, R], request: Q) -> R:
+async def answer[Q: CommandRequest, R](commands: Commands[Q, R], request: Q) -> R:
     """Propose a unary request, and return its whole answer."""
     return await commands.whole(request, await (await commands.propose(request)), MAX_UNARY_BYTES)
 
@@ -36,7 +33,7 @@ def message_bytes(request: CommandRequest) -> int:
     return request.ByteSize()
 
 
-class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
+class _Proposed[Q: CommandRequest](msgspec.Struct, frozen=True):
     """A request that has no answer yet."""
 
     request: Q
@@ -44,7 +41,7 @@ class _Proposed(msgspec.Struct, Generic[Q], frozen=True):
     outcome: PendingOutcome
 
 
-class RequestStream(Generic[Q, R]):
+class RequestStream[Q: CommandRequest, R]:
     """One stream of requests.  :meth:`read` and :meth:`write` run concurrently, until :meth:`write` ends.
 
     ``end`` is what ``transport`` returns after the last request.  ``memory`` is shared by all calls of the client, and

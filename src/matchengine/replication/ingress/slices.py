@@ -5,7 +5,7 @@ chunks of an answer are joined only when one response has to hold all of it.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.replication.ingress.contracts import Positioned
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
@@ -20,7 +20,7 @@ MAX_UNARY_BYTES: Final = 4 * 1024 * 1024
 MAX_WHOLE_BYTES: Final = MAX_MESSAGE_BYTES
 
 #: The data, its start position, and whether more slices follow.  Positions count units; see :func:`slices`.
-Slice: TypeAlias = tuple[bytes, int, bool]
+type Slice = tuple[bytes, int, bool]
 
 
 def slices(

@@ -7,8 +7,7 @@ must not pay for a large table, so only its identity and length are compared the
 A difference that nobody was seen to make fails the snapshot too.
 """
 
-import inspect
-import sys
+from annotationlib import Format, get_annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, get_origin
@@ -157,13 +156,8 @@ def _attributes_of(kind: Any) -> Iterator[tuple[str, _Place]]:
 
 
 def _class_variables_of(kind: type) -> Iterator[str]:
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format  # noqa: PLC0415 - earlier versions lack it
-
-        # Evaluating them would fail at a name that only type checkers import.
-        annotations = inspect.get_annotations(kind, format=Format.FORWARDREF)
-    else:
-        annotations = inspect.get_annotations(kind)
+    # Evaluating them would fail at a name that only type checkers import.
+    annotations = get_annotations(kind, format=Format.FORWARDREF)
     return (name for name, annotation in annotations.items() if "ClassVar" in str(annotation))
 
 

@@ -6,14 +6,12 @@ defaultdicts; :class:`matchengine.testing.CheckedMachine` finds a query that cha
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from matchengine.replication.machines.fields import field_names
 
-T = TypeVar("T")
 
-
-def without_new_keys(machine: object, read: Callable[..., T], *arguments: object) -> T:
+def without_new_keys[T](machine: object, read: Callable[..., T], *arguments: object) -> T:
     """Call ``read``, and remove the keys that it adds to the defaultdicts in the fields of ``machine``."""
     sizes = [(each, len(each)) for each in _defaultdicts_in(machine, ())]
     try:

@@ -19,7 +19,7 @@ from contextvars import ContextVar
 from copy import deepcopy
 from functools import cache, cached_property, partial
 from hashlib import sha256
-from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, Final, Self, TypeVar, cast, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -47,10 +47,6 @@ from matchengine.replication.machines.start_values import as_written, copy_start
 from matchengine.replication.raft.types import Entry
 from matchengine.util.answers import Answer
 from matchengine.util.decoded_types import prepared
-
-C = TypeVar("C")
-R = TypeVar("R")
-F = TypeVar("F", bound=Callable[..., Any])
 
 _CHUNK_BYTES: Final = 1024 * 1024
 #: The remedy for classes that do not fit what is stored.
@@ -89,13 +85,13 @@ SNAPSHOT_FORMS: ContextVar[Sequence[Form]] = ContextVar("matchengine-snapshot-fo
 _ENTRY: ContextVar[Entry] = ContextVar("matchengine-entry")
 
 
-def query(method: F) -> F:
+def query[F: Callable[..., Any]](method: F) -> F:
     """Mark a :class:`Machine` method as a query that clients may call.  The method must not change the state."""
     method.__dict__["is_query"] = True
     return method
 
 
-class Machine(msgspec.Struct, Generic[C, R], eq=False):
+class Machine[C, R](msgspec.Struct, eq=False):
     """A replicated object whose annotated fields are its state, and whose :meth:`execute` applies one command.
 
     ``class Counter(Machine[int, int])`` takes integers as commands and returns integers.  Commands, results and fields
@@ -222,7 +218,7 @@ def _require_bounded(data: bytes) -> None:
         raise ValueError("nested too deeply, or with a number that is too long")
 
 
-class _Result(Generic[R]):
+class _Result[R]:
     """Decodes what the method ``name`` returns."""
 
     def __init__(self, name: str, kind: Any) -> None:
@@ -274,7 +270,7 @@ class _Query:
         return self.method(*values[:positional], **dict(zip(self._keywords, values[positional:], strict=True)))
 
 
-class MachineCodec(Generic[C, R]):
+class MachineCodec[C, R]:
     """How commands, answers, state and queries of one machine class travel."""
 
     def __init__(self, machine: type[Machine[C, R]]) -> None:
@@ -516,7 +512,7 @@ def _decode_rejection(answer: bytes) -> RejectedError:
     return RejectedError(text.decode(errors="replace"), code=code.decode(errors="replace") if separator else None)
 
 
-def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
+def codec_of[C, R](machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
     """The codec of a class, made once; raises TypeError where the class lacks something."""
     return cast("MachineCodec[C, R]", _codec_of(machine))
 

@@ -3,7 +3,7 @@
 import inspect
 from collections.abc import Callable, Sequence
 from itertools import combinations
-from typing import Any, Self, TypeVar, get_type_hints
+from typing import Any, Self, get_type_hints
 
 import msgspec
 
@@ -13,10 +13,8 @@ from matchengine.replication.machines.round_trip import ENCODE_ERRORS
 from matchengine.replication.machines.shapes import Description, UnknownField, describe, has_post_init, unknown_fields
 from matchengine.util.decoded_types import prepared
 
-F = TypeVar("F", bound=Callable[..., Any])
 
-
-def migration(method: F) -> F:
+def migration[F: Callable[..., Any]](method: F) -> F:
     """Mark a :class:`Machine` class method that converts a command or the state of an earlier version.
 
     Annotate its only parameter with the earlier class.  It returns ``Self`` for a state, and otherwise a command, and

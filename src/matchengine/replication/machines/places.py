@@ -11,19 +11,19 @@ from collections.abc import Callable, Iterable
 from copy import copy
 from functools import cache
 from operator import is_
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
 from matchengine.replication.machines.fields import field_names, set_field
 from matchengine.replication.machines.ordering import result_json
 
-Step: TypeAlias = int | str
-Path: TypeAlias = tuple[Step, ...]
+type Step = int | str
+type Path = tuple[Step, ...]
 #: Returns the new value of a place, given its present one.
-Edit: TypeAlias = Callable[[Any], object]
+type Edit = Callable[[Any], object]
 #: Returns an owner with other items, or None if those have not changed, and with some other attributes.
-Rebuild: TypeAlias = Callable[[Any, list[Any] | None, dict[str, object]], object]
+type Rebuild = Callable[[Any, list[Any] | None, dict[str, object]], object]
 
 #: OrderedDict has methods of its own, which keep its order, so it comes before dict.
 CONTAINERS: Final = (OrderedDict, dict, list, tuple, set, frozenset)

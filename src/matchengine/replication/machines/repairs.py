@@ -20,7 +20,7 @@ from functools import cache, partial
 from itertools import compress
 from operator import attrgetter, not_
 from types import NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -80,7 +80,7 @@ class Rezone(_Repair, frozen=True, tag="rezone"):
     fold: int
 
 
-Repair: TypeAlias = Share | Convert | Replace | Rezone
+type Repair = Share | Convert | Replace | Rezone
 
 
 class Repairs:

@@ -9,7 +9,7 @@ from enum import Enum, Flag
 from functools import reduce
 from itertools import chain, repeat
 from operator import or_
-from typing import Any, Final, NamedTuple, TypeAlias, get_origin
+from typing import Any, Final, NamedTuple, get_origin
 
 import msgspec
 from msgspec import inspect as info
@@ -62,7 +62,7 @@ class Shape(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.kind
 
 
-Shapes: TypeAlias = tuple[Shape, ...]
+type Shapes = tuple[Shape, ...]
 
 
 class Field(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -2,7 +2,7 @@
 
 from collections import deque
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +27,7 @@ _NUMBERS: Final = frozenset({bool, int, float})
 _COLLECTIONS: Final = (*CONTAINERS, deque)
 
 #: Values of one level of nesting, each with the number of values that it stands for.
-_Samples: TypeAlias = list[tuple[Any, float]]
+type _Samples = list[tuple[Any, float]]
 
 
 def is_small(machine: object) -> bool:

@@ -7,7 +7,7 @@ back and compared before it is used.  A state that needs no repair is written as
 from collections.abc import Sequence
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -43,7 +43,7 @@ from matchengine.replication.machines.whole_numbers import are_marks_certain, ma
 from matchengine.util.decoded_types import prepared
 
 #: A repair can uncover further changes inside its value, which the next round repairs.
-_Rounds: TypeAlias = list[list[Repair]]
+type _Rounds = list[list[Repair]]
 
 #: False while the cluster's level admits members that stop at a repair.  A state that they can store then gets none.
 ALL_READ_REPAIRS: ContextVar[bool] = ContextVar("matchengine-all-read-repairs", default=True)

@@ -3,18 +3,16 @@
 import inspect
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from matchengine.replication.machines.lookups import without_new_keys
 from matchengine.replication.machines.machine import Machine, codec_of
 
-F = TypeVar("F", bound=Callable[[Any], tuple[int, Any] | None])
-
 #: A time in nanoseconds since the Unix epoch, and the encoded command that is due then.
-Alarm: TypeAlias = tuple[int, bytes]
+type Alarm = tuple[int, bytes]
 
 
-def timer(method: F) -> F:
+def timer[F: Callable[[Any], tuple[int, Any] | None]](method: F) -> F:
     """Mark a :class:`Machine` method as a timer, which returns a time and the command to apply then, or None.
 
     The time is in nanoseconds since the Unix epoch, like ``entry.appended_at``.  Only the leader calls the method,

@@ -5,8 +5,6 @@ driver returns both together to ``Raft.step``, as :class:`Answered`.  Fields mar
 keeps them as context for handling the response.
 """
 
-from typing import TypeAlias
-
 import msgspec
 
 from matchengine.replication.raft.types import Entry, Index, Position, ServerId, SnapshotMeta, Term
@@ -107,8 +105,8 @@ class InstallSnapshotResponse(msgspec.Struct, frozen=True, gc=False):
     success: bool
 
 
-Request: TypeAlias = AppendEntries | RequestVote | RequestPreVote | TimeoutNow | InstallSnapshot
-Response: TypeAlias = (
+type Request = AppendEntries | RequestVote | RequestPreVote | TimeoutNow | InstallSnapshot
+type Response = (
     AppendEntriesResponse | RequestVoteResponse | RequestPreVoteResponse | TimeoutNowResponse | InstallSnapshotResponse
 )
 
@@ -186,6 +184,6 @@ class Recalled(msgspec.Struct, frozen=True, gc=False):
     term: Term
 
 
-Event: TypeAlias = (
+type Event = (
     Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken | SnapshotFailed | Recalled
 )

@@ -4,7 +4,7 @@ Rules of this file.  A message is held back until every write that it relies on 
 the meantime, their acknowledgement is never sent.
 """
 
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -24,7 +24,7 @@ class _Held(msgspec.Struct, frozen=True, gc=False):
     upto: Index = 0
 
 
-_ByWrite: TypeAlias = dict[int, list[_Held]]
+type _ByWrite = dict[int, list[_Held]]
 
 
 class Outbox:

@@ -1,7 +1,6 @@
 """The proposals that ``Raft.propose`` accepts, and the reasons for refusing one."""
 
 from enum import IntEnum, StrEnum
-from typing import TypeAlias
 
 import msgspec
 
@@ -58,7 +57,7 @@ class AbortTransfer(msgspec.Struct, frozen=True, gc=False):
     """Give up a running transfer, if any, and accept proposals again."""
 
 
-Proposal: TypeAlias = Command | Barrier | Read | ChangeMembership | TransferLeadership | AbortTransfer
+type Proposal = Command | Barrier | Read | ChangeMembership | TransferLeadership | AbortTransfer
 
 
 class RefusalReason(StrEnum):

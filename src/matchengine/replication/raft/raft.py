@@ -6,7 +6,7 @@ The core does no IO and has no clock, no threads and no random numbers of its ow
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from matchengine.replication.raft.candidacy import Candidacy
 from matchengine.replication.raft.configuration import encode_configuration
@@ -58,7 +58,6 @@ from matchengine.replication.raft.voting import answer_pre_vote, answer_vote
 
 __all__ = ["Raft", "Rng", "Status", "bootstrap"]
 
-E = TypeVar("E", bound=Event)
 
 # These are read after every event, and in Python 3.11 an enum member is several times slower to look up than a global.
 _CANDIDATE: Final = Role.CANDIDATE
@@ -75,7 +74,7 @@ def bootstrap(configuration: Configuration) -> Restored:
     return Restored(HardState(term=1), None, (entry,))
 
 
-def _handler(event: type[E], handle: Callable[[E], None]) -> tuple[type, Callable[[Any], None]]:
+def _handler[E: Event](event: type[E], handle: Callable[[E], None]) -> tuple[type, Callable[[Any], None]]:
     """Pair an event type with its handler, so that the type checker verifies that they fit."""
     return event, handle
 

@@ -5,13 +5,13 @@ term 0 mean "before the log".  Times are integers: nanoseconds since the Unix ep
 """
 
 from enum import IntEnum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
-Term: TypeAlias = int
-Index: TypeAlias = int
-ServerId: TypeAlias = str
+type Term = int
+type Index = int
+type ServerId = str
 
 #: Largest ``Entry.data`` plus ``Entry.extensions`` that a leader accepts, in bytes.  An append holds at most 64 entries
 #: by default, and 64 entries of this size stay below gRPC's default message limit of 4 MiB.

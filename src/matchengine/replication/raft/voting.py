@@ -1,7 +1,5 @@
 """How a server answers candidates (sections 5.2 and 5.4.1; pre-vote: thesis section 9.6)."""
 
-from typing import TypeAlias
-
 from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.messages import (
     Received,
@@ -13,7 +11,7 @@ from matchengine.replication.raft.messages import (
 from matchengine.replication.raft.terms import ballot_name, enter_if_newer
 from matchengine.replication.raft.types import Position, ServerId
 
-Ballot: TypeAlias = RequestVote | RequestPreVote
+type Ballot = RequestVote | RequestPreVote
 
 
 def answer_vote(core: Core, received: Received, request: RequestVote) -> None:

@@ -18,7 +18,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush
 from itertools import count
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import BusyError, NothingNewError, RefusedError, UnstorableStateError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
@@ -41,7 +41,6 @@ from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.answers import Answer
 
 OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
-T = TypeVar("T")
 
 _NOT_COMMANDS: Final = b""
 #: An interruptible machine yields the node's thread once the answers to a batch of entries total this many bytes, which
@@ -367,7 +366,7 @@ class Applier:
         """The highest index that a read waits for, or 0."""
         return self._reads.furthest
 
-    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+    def examine[T](self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """Run ``query()`` on the worker while applying pauses; ``done`` gets the applied index and the result."""
         if self.restoring:
             done(Failure(_being_replaced()))

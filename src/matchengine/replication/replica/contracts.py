@@ -5,14 +5,12 @@ Each call returns at once.  Its callback runs later, on the node's thread, never
 """
 
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from matchengine.replication.contracts.backend import Settle
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import Write
 from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
-
-T = TypeVar("T")
 
 
 class Disk(Protocol):
@@ -29,11 +27,11 @@ class Disk(Protocol):
 class Worker(Protocol):
     """Runs long jobs outside the node's thread."""
 
-    def run(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def run[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """Run ``work()`` after all earlier jobs, then call ``done`` with its result, or a ``Failure`` if it raised."""
         ...
 
-    def write(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def write[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """Like :meth:`run`, but in a separate queue, for jobs that wait for the disk and do not use the machine."""
         ...
 

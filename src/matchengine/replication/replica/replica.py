@@ -9,7 +9,6 @@ Everything runs on one thread.  ``wake`` tells the owner that :meth:`Replica.pum
 
 from collections.abc import Callable, Iterable
 from itertools import count
-from typing import TypeVar
 
 import msgspec
 
@@ -53,9 +52,6 @@ from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.contracts import Clock, Disk, InboundCall, Network, Worker
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.answers import Answer
-
-T = TypeVar("T")
-
 
 _ROUNDS_PER_PUMP = range(8)
 
@@ -265,7 +261,7 @@ class Replica:
         else:
             self._applier.capture(done)
 
-    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+    def examine[T](self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
         if self._stopped is not None:
             done(Failure(StoppedError(str(self._stopped))))

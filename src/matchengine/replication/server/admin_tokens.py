@@ -3,7 +3,7 @@
 import asyncio
 import secrets
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError
 from matchengine.replication.ingress.request_errors import NotFoundError
@@ -15,7 +15,7 @@ _TOKEN_BYTES: Final = 20
 _SHOWN: Final = 2 * _TOKEN_BYTES
 
 #: Does the work and returns the index of its log entry, or 0 when it has none.
-OperationWork: TypeAlias = Coroutine[Any, Any, int]
+type OperationWork = Coroutine[Any, Any, int]
 
 
 class Operations:

@@ -6,7 +6,7 @@ of :mod:`matchengine.replication.contracts.failures` tells programs what the cod
 
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import wraps
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 import grpc
 import msgspec
@@ -32,10 +32,6 @@ from matchengine.replication.ingress.request_errors import (
     TooLargeError,
     UnsupportedError,
 )
-
-S = TypeVar("S")
-Q = TypeVar("Q")
-R = TypeVar("R")
 
 
 class FailureStatus(msgspec.Struct, frozen=True):
@@ -86,7 +82,7 @@ async def abort(context: grpc.aio.ServicerContext[Any, Any], error: MatchEngineE
     await context.abort(failure.code, failure.text, failure.metadata())
 
 
-def streaming(
+def streaming[S, Q, R](
     method: Callable[[S, Q, Callable[[R], Awaitable[None]]], Awaitable[None]],
 ) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, None]]:
     """Make a gRPC handler of a method that gets a request and a function that sends a response, or raises."""
@@ -101,7 +97,7 @@ def streaming(
     return handler
 
 
-def unary(
+def unary[S, Q, R](
     method: Callable[[S, Q], Awaitable[R]],
 ) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, R]]:
     """Make a gRPC handler of a method that maps a request to its response or raises."""
@@ -137,7 +133,7 @@ async def abort_for_stock_client(context: grpc.aio.ServicerContext[Any, Any], er
     await context.abort(code, text, failure.metadata())
 
 
-def retriable(
+def retriable[S, Q, R](
     method: Callable[[S, Q], Awaitable[R]],
 ) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, R]]:
     """Turn ``async def Method(self, request)``, which gets no ``context``, into a unary handler for a ``RaftNode``.

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.admission.caller import CLIENT
@@ -12,10 +11,10 @@ from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import failure_of
 from matchengine.v1.machine_pb2 import ExecuteRequest, ExecuteResponse, ExecuteResult, ForwardRequest
 
-Q = TypeVar("Q", ExecuteRequest, ForwardRequest)
 
-
-async def execute_all(request: Q, execute: Callable[[Q], Awaitable[bytes]], limits: CallLimits) -> ExecuteResponse:
+async def execute_all[Q: (ExecuteRequest, ForwardRequest)](
+    request: Q, execute: Callable[[Q], Awaitable[bytes]], limits: CallLimits
+) -> ExecuteResponse:
     """The response to the request's first command and its further ones."""
     if not request.further:
         return ExecuteResponse(answer=await execute(request))
@@ -29,7 +28,9 @@ async def execute_all(request: Q, execute: Callable[[Q], Awaitable[bytes]], limi
         return ExecuteResponse(results=await asyncio.gather(*(_result_of(each, execute) for each in commands)))
 
 
-async def _result_of(command: Q, execute: Callable[[Q], Awaitable[bytes]]) -> ExecuteResult:
+async def _result_of[Q: (ExecuteRequest, ForwardRequest)](
+    command: Q, execute: Callable[[Q], Awaitable[bytes]]
+) -> ExecuteResult:
     try:
         return ExecuteResult(answer=await execute(command))
     except MatchEngineError as error:

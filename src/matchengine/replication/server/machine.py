@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Final, cast
 
 import grpc
 
@@ -42,7 +42,7 @@ _REQUEST_ID_S: Final = 0.0004
 #: Raises InvalidArgumentError for a command that must not get into the log.  A machine that stops at
 #: commands of a newer layout needs one, or any client could stop the whole cluster.  A ``Machine`` needs
 #: none: see ``SessionMachine.checked``.
-CommandCheck: TypeAlias = Callable[[bytes], None]
+type CommandCheck = Callable[[bytes], None]
 
 
 def accept_any(_command: bytes) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -35,7 +35,7 @@ _FURTHER_READ: Final = 0.1
 #: A client in the node's own event loop has no certificate, and no connection to which limits would apply.
 _LOCAL: Final = Carrier("", {}, ())
 
-_Stream: TypeAlias = ReadStream[ReadCall, ReadResult]
+type _Stream = ReadStream[ReadCall, ReadResult]
 
 
 class ReadsService:

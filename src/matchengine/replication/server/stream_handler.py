@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import TypeVar
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -17,11 +16,8 @@ from matchengine.replication.server.checks import unparsable
 from matchengine.replication.server.errors import abort
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 
-Q = TypeVar("Q", bound=CommandRequest)
-R = TypeVar("R")
 
-
-async def answer_stream(
+async def answer_stream[Q: CommandRequest, R](
     commands: Commands[Q, R],
     context: grpc.aio.ServicerContext[Q, R],
     memory_for: Callable[[Q], int] = message_bytes,
@@ -43,7 +39,7 @@ async def answer_stream(
         await abort(context, failure)
 
 
-async def _failure_of(stream: RequestStream[Q, R]) -> MatchEngineError | None:
+async def _failure_of[Q: CommandRequest, R](stream: RequestStream[Q, R]) -> MatchEngineError | None:
     """Run the stream to its end."""
     try:
         await _run(stream)
@@ -56,7 +52,7 @@ async def _failure_of(stream: RequestStream[Q, R]) -> MatchEngineError | None:
     return None
 
 
-async def _run(stream: RequestStream[Q, R]) -> None:
+async def _run[Q: CommandRequest, R](stream: RequestStream[Q, R]) -> None:
     reader = asyncio.create_task(stream.read())
     try:
         await stream.write()

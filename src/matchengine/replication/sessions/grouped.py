@@ -20,7 +20,7 @@ division into steps never affects an answer.
 import struct
 from collections.abc import Callable, Sequence
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.sessions.envelopes import (
@@ -103,7 +103,7 @@ def split_answers(answer: Answer, count: int) -> list[Answer]:
 # --- grouped execution ---------------------------------------------------------------------
 
 #: Starts executing the command at the given position in the entry, or returns its answer at once.
-Begin: TypeAlias = Callable[[SessionCommand, int], Answer | Execution]
+type Begin = Callable[[SessionCommand, int], Answer | Execution]
 
 #: The work budget of one step, in bytes of commands and answers: about 250 single orders, which take 1 to 2 ms.  Each
 #: command is charged _COMMAND_BYTES extra for its fixed cost.

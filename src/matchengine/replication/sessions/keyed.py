@@ -28,7 +28,7 @@ from itertools import filterfalse, repeat
 from math import inf
 from operator import attrgetter
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -131,7 +131,7 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     sizes: list[Size]
 
 
-KeptAnswer: TypeAlias = FirstAnswer | SharedAnswer
+type KeptAnswer = FirstAnswer | SharedAnswer
 
 
 class _Span(NamedTuple):

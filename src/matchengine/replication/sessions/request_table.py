@@ -19,7 +19,7 @@ check needs no Python loop over them.
 
 from itertools import accumulate, compress, pairwise
 from struct import Struct
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 import msgspec
 
@@ -38,9 +38,9 @@ MAX_REQUESTS: Final = 4096
 _TABLE_SIZE: Final = Struct("<I")
 _COUNT: Final = Struct("<H")
 
-Size: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=2**16)]
-KeyName: TypeAlias = Annotated[bytes, msgspec.Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
-_Time: TypeAlias = Annotated[int, msgspec.Meta(gt=0, le=LAST_STAMP)]
+type Size = Annotated[int, msgspec.Meta(ge=0, lt=2**16)]
+type KeyName = Annotated[bytes, msgspec.Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
+type _Time = Annotated[int, msgspec.Meta(gt=0, le=LAST_STAMP)]
 
 
 class RequestTable(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from struct import Struct
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -17,8 +17,6 @@ from matchengine.replication.sessions.table import LAST_STAMP, Session, SessionT
 from matchengine.util.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.util.chunk_reader import ChunkReader
 from matchengine.util.decoded_types import prepared
-
-R = TypeVar("R")
 
 _FRAME: Final = Struct("<BI")
 _FRAME_SESSION: Final = 1
@@ -36,7 +34,7 @@ _MAGIC: Final = b"MESS\x01"
 _LEVELED_MAGIC: Final = b"MESS\x02"
 _U64: Final = Struct("<Q")
 
-_Held: TypeAlias = tuple[tuple[int, Answer], ...]
+type _Held = tuple[tuple[int, Answer], ...]
 
 
 class _SessionRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -282,7 +280,7 @@ def _is_id(session_id: int) -> bool:
     return 1 <= session_id <= MAX_SESSION_ID
 
 
-def _decoded(body: bytes, kind: type[R]) -> R:
+def _decoded[R](body: bytes, kind: type[R]) -> R:
     try:
         return msgspec.msgpack.decode(body, type=prepared(kind))
     except (msgspec.DecodeError, RecursionError) as error:

@@ -4,7 +4,7 @@ With a :class:`~auth.directory.TlsDirectory`, connections use mutual TLS.
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 import grpc
 
@@ -49,7 +49,7 @@ _LOOKAHEAD: Final = ("grpc.http2.lookahead_bytes", WINDOW_BYTES)
 #: With TLS that saves 2 to 9 % of the CPU time of nodes and clients.
 _LARGE_FRAMES: Final = ("grpc.http2.max_frame_size", 1024 * 1024)
 
-_Options: TypeAlias = tuple[tuple[str, int | str], ...]
+type _Options = tuple[tuple[str, int | str], ...]
 
 _SERVICE_OPTIONS: Final = (
     *_RECONNECT,

@@ -17,14 +17,12 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 import grpc
 
 from matchengine.errors import RefusedError
 from matchengine.util import system
-
-E = TypeVar("E")
 
 _REMEDY: Final = 'close and drop them before the fork, or start processes with the method "spawn"'
 _GEVENT_REMEDY: Final = "call patch_all(thread=False, queue=False), or use a process without gevent"
@@ -100,7 +98,7 @@ class _Endpoints:
 _endpoints: Final = _Endpoints()
 
 
-def guarded(make: Callable[[], E]) -> E:
+def guarded[E](make: Callable[[], E]) -> E:
     """Create a channel or server with ``make`` and track it; raises like :func:`require_grpc_threads`."""
     require_grpc_threads()
     endpoint = make()

@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -14,10 +14,8 @@ from matchengine.replication.raft.messages import Response
 from matchengine.replication.raft.types import SnapshotMeta
 from matchengine.replication.transport.wire import WireError
 
-T = TypeVar("T")
-
 #: Starts writing a snapshot; see :class:`~matchengine.replication.contracts.storage.SnapshotStore`.
-CreateSink: TypeAlias = Callable[[SnapshotMeta], SnapshotSink]
+type CreateSink = Callable[[SnapshotMeta], SnapshotSink]
 
 #: How many bytes of a snapshot are buffered before they are written to the sink.
 _WRITE_BYTES: Final = 1024 * 1024
@@ -175,7 +173,7 @@ class _SinkThread:
         self._sink: SnapshotSink | None = None
         self._executor = ThreadPoolExecutor(1, thread_name_prefix="matchengine-snapshot")
 
-    async def run(self, work: Callable[..., T], *args: object) -> T:
+    async def run[T](self, work: Callable[..., T], *args: object) -> T:
         """Run ``work(*args)`` on the sink's thread."""
         return await asyncio.get_running_loop().run_in_executor(self._executor, work, *args)
 

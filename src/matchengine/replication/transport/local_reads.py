@@ -8,12 +8,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, partial
-from typing import Any, TypeAlias, TypeVar
-
-S = TypeVar("S")
+from typing import Any
 
 #: Serves a read, given the method's name, the request and the client's cluster id.  Raises NotServedError.
-LocalRead: TypeAlias = Callable[[str, Any, str], Awaitable[Any]]
+type LocalRead = Callable[[str, Any, str], Awaitable[Any]]
 
 
 class NotServedError(Exception):
@@ -28,7 +26,7 @@ class LocalChannel:
         self._cluster_id = cluster_id
         self._stubs: dict[Callable[..., Any], Any] = {}
 
-    def stub(self, kind: Callable[[Any], S]) -> S:
+    def stub[S](self, kind: Callable[[Any], S]) -> S:
         """The stub for a service; cached, because creating a stub takes longer than a read."""
         if kind not in self._stubs:
             self._stubs[kind] = kind(self)

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from matchengine.replication.raft.messages import InstallSnapshot
 from matchengine.replication.raft.types import SnapshotMeta
@@ -14,10 +14,8 @@ from matchengine.util.link_timeout import LinkTimeout
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
-T = TypeVar("T")
-
 #: Opens a snapshot, and returns its size and an iterator over chunks of any length; may block.
-OpenSnapshot: TypeAlias = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
+type OpenSnapshot = Callable[[SnapshotMeta], tuple[int, Iterator[bytes]]]
 
 _CHUNK_BYTES: Final = 64 * 1024
 #: The base timeout for a write that blocks because the peer accepts no data, in seconds.  ``_within`` adds the time
@@ -64,7 +62,7 @@ class SnapshotSender:
         await call.done_writing()
 
 
-async def _within(limit: LinkTimeout, step: Awaitable[T]) -> T:
+async def _within[T](limit: LinkTimeout, step: Awaitable[T]) -> T:
     try:
         # Allow time for a whole flow-control window: a step may block until that much buffered data is delivered.
         async with asyncio.timeout(limit.limit_s(WINDOW_BYTES)):

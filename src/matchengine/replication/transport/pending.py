@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import grpc
 
@@ -14,7 +14,7 @@ from matchengine.replication.replica.contracts import ReplyHandler
 from matchengine.replication.transport.wire import WireError
 
 #: Decodes the response to a request; raises WireError.
-Decode: TypeAlias = Callable[[Request, Any], Response]
+type Decode = Callable[[Request, Any], Response]
 
 #: The exceptions that mean that a call got no usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)

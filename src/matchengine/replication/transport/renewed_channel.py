@@ -13,7 +13,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Self, TypeAlias
+from typing import Any, Final, Self
 from weakref import WeakSet
 
 import grpc
@@ -30,7 +30,7 @@ _POLL_S: Final = 1.0
 #: two intervals without a call.
 _UNUSED_S: Final = 0.5
 
-_Call: TypeAlias = grpc.aio.Call | asyncio.Task[None]
+type _Call = grpc.aio.Call | asyncio.Task[None]
 
 
 class RenewedChannel:

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 import grpc
 from google.protobuf.message import DecodeError, Message
@@ -29,9 +29,9 @@ from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportServicer, add_RaftTransportServicer_to_server
 
 #: Handles a peer's request, and responds later through the call.
-Handler: TypeAlias = Callable[[InboundCall, Request], None]
+type Handler = Callable[[InboundCall, Request], None]
 #: Returns the node id in a caller's certificate.
-FindCaller: TypeAlias = Callable[[CallContext], str]
+type FindCaller = Callable[[CallContext], str]
 
 #: Limit for the unanswered requests of one pipeline; reading pauses above it.
 _MAX_OUTSTANDING: Final = 64

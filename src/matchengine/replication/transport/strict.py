@@ -4,17 +4,17 @@ By default gRPC answers them with UNKNOWN and a message about its internal class
 """
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, NoReturn, TypeAlias, cast
+from typing import Any, NoReturn, cast
 
 import grpc
 from google.protobuf.message import DecodeError
 
 from matchengine.replication.admission.handlers import UNPARSABLE
 
-_Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
-_Behaviour: TypeAlias = Callable[[Any, _Context], Awaitable[Any]]
+type _Context = grpc.aio.ServicerContext[Any, Any]
+type _Behaviour = Callable[[Any, _Context], Awaitable[Any]]
 #: Ends a call with the status that its service uses for malformed requests.
-Refuse: TypeAlias = Callable[[_Context], Awaitable[NoReturn]]
+type Refuse = Callable[[_Context], Awaitable[NoReturn]]
 
 
 def strict(server: grpc.aio.Server, refuse: Refuse) -> grpc.aio.Server:

@@ -6,7 +6,7 @@ any other fault and draws from a stream of its own; it strikes when its moment c
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.chance import Chance
@@ -16,7 +16,7 @@ from matchengine.testing.simulator.host import End, SimulatedHost
 from matchengine.testing.simulator.timeline import MS, SECOND, WORLD
 from matchengine.testing.simulator.world import World
 
-Deed: TypeAlias = Callable[[SimulatedHost, Chance], str]
+type Deed = Callable[[SimulatedHost, Chance], str]
 _BURST: Final = 3
 #: A leader can have a successor from this many nodes on; if it has none after this time, it is back all the same.
 _ENOUGH: Final = 3

@@ -8,9 +8,6 @@ leaves what the others draw alone.
 import random
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class Chance:
@@ -27,7 +24,7 @@ class Chance:
         """Return a number in [start, stop)."""
         return start + int(self.random() * (stop - start))
 
-    def choice(self, items: Sequence[T]) -> T:
+    def choice[T](self, items: Sequence[T]) -> T:
         """Return one of ``items``, which must not be empty."""
         return items[int(self.random() * len(items))]
 
@@ -40,7 +37,7 @@ class Chance:
         x = self.random()
         return low + int(x * x * x * (high - low))
 
-    def sample(self, items: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, items: Sequence[T], count: int) -> list[T]:
         """Return ``count`` different elements of ``items``, or all of them if there are fewer."""
         left = list(items)
         return [left.pop(int(self.random() * len(left))) for _ in range(min(count, len(left)))]

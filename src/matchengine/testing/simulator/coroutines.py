@@ -5,12 +5,10 @@ A coroutine that waits is woken when its result is there, and continues once the
 
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.contracts.backend import Failure
-
-T = TypeVar("T")
 
 
 class Coroutines:
@@ -72,7 +70,7 @@ def _wake(waiting: list[SimulatedTask]) -> None:
         waiting.pop(0).wake()
 
 
-class SimulatedResult(Generic[T]):
+class SimulatedResult[T]:
     """A result that one coroutine waits for; see :class:`matchengine.replication.ingress.contracts.PendingOutcome`."""
 
     __slots__ = ("_result", "waiting")
@@ -120,6 +118,6 @@ class SimulatedSignal:
         """See :class:`matchengine.replication.ingress.contracts.Signal`."""
         return self
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         if not self._is_set:
             yield self

@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -54,7 +54,7 @@ class _BookFeed(msgspec.Struct, frozen=True):
         return f"book {self.symbol}"
 
 
-_Feed: TypeAlias = _AccountFeed | _BookFeed
+type _Feed = _AccountFeed | _BookFeed
 
 
 class FollowedFeeds(Checker):

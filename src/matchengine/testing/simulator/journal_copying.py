@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from matchengine.errors import StorageError
 from matchengine.replication.contracts.backend import Failure
@@ -22,8 +22,6 @@ from matchengine.venue.journal_keeper import JournalKeeper
 from matchengine.venue.journal_repair import JournalRepair
 from matchengine.venue.journal_status import status_message
 from matchengine.venue.server.drop_copy import batch_responses
-
-T = TypeVar("T")
 
 _POLL_US: Final = 500 * MS
 #: Small, so that a range takes several reads, between which anything may happen to either node.
@@ -111,7 +109,7 @@ class _Stub:
 
         return _Stream(self._call, read)
 
-    async def _call(self, serve: Callable[[], T | Failure]) -> T:
+    async def _call[T](self, serve: Callable[[], T | Failure]) -> T:
         network, timeline, caller, peer = self._cluster.network, self._cluster.timeline, self._caller, self._peer
         result = SimulatedResult[T]()
 

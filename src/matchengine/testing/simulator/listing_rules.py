@@ -5,7 +5,7 @@ is right is worked out from the log and from earlier reports.
 """
 
 from collections import defaultdict
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -46,7 +46,7 @@ _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 _DECIMALS: Final = 18
 
 #: By account and instrument: what was bought and for how much, what was sold and for how much.
-_Positions: TypeAlias = dict[tuple[int, int], tuple[int, int, int, int]]
+type _Positions = dict[tuple[int, int], tuple[int, int, int, int]]
 
 
 class _Listed(msgspec.Struct):

@@ -7,7 +7,7 @@ is right is worked out from the instructions with their answers and from the fil
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, answer_header
 from matchengine.exchange.full_reports import FullReport
@@ -35,7 +35,7 @@ from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Amounts by account and asset.
-_Amounts: TypeAlias = Counter[tuple[int, int]]
+type _Amounts = Counter[tuple[int, int]]
 
 _ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.client.nodes.leader_search import pause_s
@@ -16,7 +16,7 @@ from matchengine.testing.simulator.timeline import SECOND
 
 #: Makes a call at an address.  It ends with one of two callbacks, if at all: with the answer, or with the reason that
 #: the node gave for a failure.
-Attempt: TypeAlias = Callable[[str, Callable[[Any], None], Callable[[str], None]], None]
+type Attempt = Callable[[str, Callable[[Any], None], Callable[[str], None]], None]
 
 
 class RoutedClient:

@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -43,10 +43,8 @@ from matchengine.testing.simulator.simulated_process import ProcessNetwork, Simu
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
 
-T = TypeVar("T")
-
 #: Called once, with a result or with an error.
-Reply: TypeAlias = Callable[[object, Exception | None], None]
+type Reply = Callable[[object, Exception | None], None]
 
 #: What one slice of an answer holds, and when the next follows.
 _SLICE_BYTES: Final = 250

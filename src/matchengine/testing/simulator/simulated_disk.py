@@ -9,7 +9,7 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.raft.ready import Write
@@ -20,8 +20,6 @@ from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem, 
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.context import USUAL_WORK
 from matchengine.testing.simulator.timeline import Timeline
-
-T = TypeVar("T")
 
 _SYNCS: Final = frozenset(("fsync", "fdatasync"))
 #: How long a write takes, in microseconds.
@@ -261,11 +259,11 @@ class SimulatedWorker:
     def __init__(self, process: DiskOwner, timeline: Timeline, disk: SimulatedDisk) -> None:
         self._jobs, self._writes = _Jobs(process, timeline, disk), _Jobs(process, timeline, disk)
 
-    def run(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def run[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """See :class:`matchengine.replication.replica.contracts.Worker`."""
         self._jobs.add(work, done)
 
-    def write(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def write[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """See :class:`matchengine.replication.replica.contracts.Worker`."""
         self._writes.add(work, done)
 
@@ -279,7 +277,7 @@ class _Jobs:
         self._disk = disk
         self._waiting: deque[tuple[Callable[[], Any], Settle[Any]]] = deque()
 
-    def add(self, work: Callable[[], T], done: Settle[T]) -> None:
+    def add[T](self, work: Callable[[], T], done: Settle[T]) -> None:
         """Run ``work()`` after the others, and then ``done``."""
         self._waiting.append((work, done))
         if len(self._waiting) == 1:

@@ -5,14 +5,14 @@ Events are in one queue, sorted by microsecond, and within one by the order in w
 
 from collections.abc import Callable
 from heapq import heappop, heappush
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 MS: Final = 1_000
 SECOND: Final = 1_000_000
 #: When wall clocks begin, in nanoseconds since the epoch: five seconds before midnight, UTC, so that a day ends.
 EPOCH_NS: Final = 1_700_006_395 * 1000 * SECOND
 
-_Event: TypeAlias = tuple[int, int, Callable[..., None], tuple[Any, ...]]
+type _Event = tuple[int, int, Callable[..., None], tuple[Any, ...]]
 
 
 class Timeline:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, repeat
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from matchengine.replication.contracts.keeper import Keeper
 from matchengine.replication.contracts.levels import newest_levels
@@ -12,23 +12,20 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.util.answers import from_chunks, whole
 from matchengine.venue.exchange_machine import RecordedExchange
 
-P = TypeVar("P")
-P_contra = TypeVar("P_contra", contravariant=True)
 
-
-class MachineListener(Protocol[P_contra]):
+class MachineListener[P](Protocol):
     """Hears what reaches the state machines of processes."""
 
-    def applied(self, process: P_contra, entry: Entry, answer: bytes) -> None:
+    def applied(self, process: P, entry: Entry, answer: bytes) -> None:
         """``process`` has applied a command."""
         ...
 
-    def restored(self, process: P_contra) -> None:
+    def restored(self, process: P) -> None:
         """The state of ``process`` was replaced by a snapshot's."""
         ...
 
 
-class Witness(Generic[P]):
+class Witness[P]:
     """Wraps a node's session machine, and reports every entry with its answer."""
 
     def __init__(self, listener: MachineListener[P], process: P, machine: SessionMachine) -> None:

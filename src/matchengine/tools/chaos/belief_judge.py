@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from itertools import groupby
 from operator import attrgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.tools.chaos.beliefs import (
     AccountUpdate,
@@ -234,7 +234,7 @@ class _AccountHistory:
         return ""
 
 
-_Histories: TypeAlias = Mapping[tuple[int, StreamKind], _AccountHistory]
+type _Histories = Mapping[tuple[int, StreamKind], _AccountHistory]
 
 
 def _histories_for(streams: Iterable[HeardStream], reports: Sequence[pb.Report]) -> _Histories:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from decimal import Decimal
 from enum import Enum, StrEnum, auto
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -19,9 +19,9 @@ _MAX_BOOKS: Final = 6
 _BUFFERED_EVENTS: Final = 50
 
 #: Prices and quantities, as a gateway writes them.
-PriceLevels: TypeAlias = list[tuple[Decimal, Decimal]]
+type PriceLevels = list[tuple[Decimal, Decimal]]
 #: The same for a whole side of a book.
-BookSide: TypeAlias = frozenset[tuple[Decimal, Decimal]]
+type BookSide = frozenset[tuple[Decimal, Decimal]]
 
 
 class OrderUpdate(msgspec.Struct, frozen=True, gc=False):
@@ -40,7 +40,7 @@ class BalanceUpdate(msgspec.Struct, frozen=True, gc=False):
     locked: Decimal
 
 
-AccountUpdate: TypeAlias = OrderUpdate | BalanceUpdate
+type AccountUpdate = OrderUpdate | BalanceUpdate
 
 
 class StreamKind(StrEnum):

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias, cast
+from typing import Final, NamedTuple, cast
 
 import msgspec
 
@@ -201,10 +201,10 @@ class Follow(msgspec.Struct, frozen=True, gc=False, tag=True):
     """The end of all feeds of the instrument; the result is the book by order, or None without a subscriber."""
 
 
-CallArguments: TypeAlias = Submit | Setting | Lapse | Expiry | Depth | OrderQuery | Follow
-DepthLevels: TypeAlias = tuple[tuple[int, int, int], ...]
+type CallArguments = Submit | Setting | Lapse | Expiry | Depth | OrderQuery | Follow
+type DepthLevels = tuple[tuple[int, int, int], ...]
 #: (price, quantity) of each order of one side, the first to trade first.
-PriceQueue: TypeAlias = tuple[tuple[int, int], ...]
+type PriceQueue = tuple[tuple[int, int], ...]
 
 
 class SeenReport(NamedTuple):
@@ -243,7 +243,7 @@ class MissingEvent(msgspec.Struct, frozen=True, gc=False):
     is_end: bool = False
 
 
-CallResult: TypeAlias = (
+type CallResult = (
     tuple[SeenReport, ...]
     | tuple[DepthLevels, DepthLevels]
     | tuple[PriceQueue, PriceQueue]

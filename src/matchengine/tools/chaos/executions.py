@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import aclosing
 from decimal import Decimal
 from itertools import zip_longest
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -45,7 +45,7 @@ class SeenFill(msgspec.Struct, frozen=True, gc=False):
 
 
 #: By account, the oldest first.
-FillsByAccount: TypeAlias = Mapping[int, Sequence[SeenFill]]
+type FillsByAccount = Mapping[int, Sequence[SeenFill]]
 
 
 class NoAnswerError(Exception):

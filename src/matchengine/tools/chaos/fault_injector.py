@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from itertools import product
-from typing import Final, TypeVar
+from typing import Final
 
 import grpc
 import msgspec
@@ -22,8 +22,6 @@ from matchengine.tools.chaos.routes import Routes
 from matchengine.tools.chaos.schedule import FaultKind, Lane, ScheduledFault
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import Trader, TradingProgress
-
-T = TypeVar("T")
 
 _LEAST_VOTERS: Final = 3
 #: In this time a reachable node receives enough commands to notice a full disk.
@@ -560,7 +558,7 @@ def _both_ways(host: NetworkHost, others: Sequence[NetworkHost]) -> set[tuple[Ne
     return {*product([host], others), *product(others, [host])}
 
 
-def _pick(choices: Sequence[T], dice: float) -> T:
+def _pick[T](choices: Sequence[T], dice: float) -> T:
     return choices[int(dice * len(choices))]
 
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.errors import FundingError, MatchEngineError, RefusedError
 from matchengine.exchange.types import Reason
@@ -32,7 +32,7 @@ _FORGOTTEN: Final = 20
 _ENDINGS: Final = (pb.FUNDING_KIND_POST_WITHDRAWAL, pb.FUNDING_KIND_VOID_WITHDRAWAL)
 
 #: Free and locked, by account and asset; none has only zeros.
-Balances: TypeAlias = Mapping[tuple[int, str], tuple[Decimal, Decimal]]
+type Balances = Mapping[tuple[int, str], tuple[Decimal, Decimal]]
 
 
 class Funder:

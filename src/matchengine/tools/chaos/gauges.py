@@ -4,7 +4,7 @@ import asyncio
 import statistics
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 import psutil
@@ -17,7 +17,7 @@ _MIB: Final = 1024 * 1024
 _LONG_LIFE: Final = 60
 
 #: One run of a node: its place and its process id.
-Life: TypeAlias = tuple[str, int]
+type Life = tuple[str, int]
 
 
 class Series(msgspec.Struct, frozen=True):

@@ -1,6 +1,6 @@
 """The model for the linearizability checker: the book of one instrument, matched by the exchange's reference book."""
 
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -95,7 +95,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
 
 #: What changes a book.
-Act: TypeAlias = Submit | Setting | Lapse | Expiry
+Act = Submit | Setting | Lapse | Expiry
 
 _NUMBER: Final = 1
 _REASONS: Final = {int(reason): "" if reason is Reason.NONE else reason.name for reason in Reason}

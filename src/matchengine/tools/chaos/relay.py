@@ -11,13 +11,13 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.tools.chaos.frames import RST, acknowledgement_of, segment_in
 from matchengine.util import system
 
 #: Delay and jitter in milliseconds, share of frames lost.
-Disturbance: TypeAlias = tuple[float, float, float]
+type Disturbance = tuple[float, float, float]
 
 DEVICE: Final = "mech-relay"
 #: The relay acknowledges the segments that are sent to this hardware address, and forwards none of them.

@@ -7,18 +7,19 @@ calls like any other.  If none is found, the search without them decides.
 """
 
 from collections.abc import Hashable, Sequence
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from matchengine.testing.linearizability import Judgement, Model, Operation, Verdict, check
 from matchengine.tools.chaos.call_history import CallArguments, CallRefused, CallResult, Submit
 
-S = TypeVar("S", bound=Hashable)
-_Calls: TypeAlias = Sequence[Operation[CallArguments, CallResult]]
+type _Calls = Sequence[Operation[CallArguments, CallResult]]
 
 _OUT_OF_TURN: Final = CallRefused("a batch with an earlier stamp comes first")
 
 
-def check_by_stamps(model: Model[CallArguments, S, CallResult], calls: _Calls, max_steps: int) -> Judgement:
+def check_by_stamps[S: Hashable](
+    model: Model[CallArguments, S, CallResult], calls: _Calls, max_steps: int
+) -> Judgement:
     """Judge a history; the searches with and without the stamps have ``max_steps`` each."""
     hinted = check(_InStampOrder(model, calls), calls, max_steps=max_steps)
     if hinted.verdict is Verdict.LINEARIZABLE:
@@ -26,7 +27,7 @@ def check_by_stamps(model: Model[CallArguments, S, CallResult], calls: _Calls, m
     return check(model, calls, max_steps=max_steps)
 
 
-class _InStampOrder(Generic[S]):
+class _InStampOrder[S: Hashable]:
     """A ``model`` that takes answered batches only in the order of their stamps; its state also counts them."""
 
     def __init__(self, model: Model[CallArguments, S, CallResult], calls: _Calls) -> None:

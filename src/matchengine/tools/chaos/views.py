@@ -5,8 +5,6 @@ where its trades and reports are the next ones in every feed.  This also tells w
 and what an auction did.
 """
 
-from typing import TypeAlias
-
 import msgspec
 
 from matchengine.exchange.types import ExecType, Side
@@ -21,9 +19,9 @@ from matchengine.tools.chaos.call_history import (
 from matchengine.tools.chaos.model import Act, Book, BookModel
 
 #: Price and quantity.
-Trade: TypeAlias = tuple[int, int]
+type Trade = tuple[int, int]
 #: Price, quantity and number of orders of each price level of a side, best price first.
-PriceLadder: TypeAlias = tuple[tuple[int, int, int], ...]
+type PriceLadder = tuple[tuple[int, int, int], ...]
 
 _REJECTIONS = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 

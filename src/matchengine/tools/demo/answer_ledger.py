@@ -2,7 +2,6 @@
 
 from collections import Counter, deque
 from collections.abc import Iterable
-from typing import TypeAlias
 
 import msgspec
 
@@ -10,7 +9,7 @@ from matchengine.exchange.codec import ReportRecord, unpack_answer
 from matchengine.exchange.types import ExecType, Side
 
 #: Number of open orders and open quantity by (side, price in ticks).
-LedgerLevels: TypeAlias = dict[tuple[int, int], tuple[int, int]]
+type LedgerLevels = dict[tuple[int, int], tuple[int, int]]
 
 
 class LedgerTrade(msgspec.Struct, frozen=True, gc=False):

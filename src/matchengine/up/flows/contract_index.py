@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum, auto
 from itertools import pairwise
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.errors import RefusedError
 from matchengine.exchange.decimals import marks_per_tick
@@ -26,7 +26,7 @@ _FOLLOWED: Final = "followed"
 _OVERRIDDEN: Final = re.compile(r"overridden ([0-9]+)")
 
 
-OnMarks: TypeAlias = Callable[[Instrument, Sequence[int]], None]
+type OnMarks = Callable[[Instrument, Sequence[int]], None]
 
 
 class Pin(Enum):

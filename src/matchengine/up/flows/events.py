@@ -1,7 +1,7 @@
 """What a running venue tells its user."""
 
 from collections.abc import Callable
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -18,4 +18,4 @@ class VenueEvent(msgspec.Struct, frozen=True, omit_defaults=True):
     pid: int = 0
 
 
-OnEvent: TypeAlias = Callable[[VenueEvent], None]
+type OnEvent = Callable[[VenueEvent], None]

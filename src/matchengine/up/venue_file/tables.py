@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import InputError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -22,7 +22,7 @@ _SECRETS: Final = ("key", "secret", "password")
 _AFTER_FIELD: Final = re.compile(r":? (?:= )?|$")
 
 #: The keys that lead from the top of a file to a value.
-_Place: TypeAlias = tuple[str, ...]
+type _Place = tuple[str, ...]
 
 
 class TomlSource(NamedTuple):

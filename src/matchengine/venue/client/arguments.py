@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from numbers import Integral
-from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast, get_type_hints
+from typing import Any, Final, Literal, Required, TypedDict, cast, get_type_hints
 
 from matchengine.exchange.bounds import RULES
 from matchengine.exchange.decimals import MAX_TEXT
@@ -15,12 +15,12 @@ from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 
 #: A price, a quantity or an amount, such as "99.95".  An int counts whole units, and never ticks or lots.
-DecimalValue: TypeAlias = str | Decimal | int
+DecimalValue = str | Decimal | int
 #: A time with a time zone, or nanoseconds since the epoch.
-Time: TypeAlias = datetime | int
+type Time = datetime | int
 #: A length of time, nanoseconds, or a number with s, m, h, d or w, such as "5m".
-Duration: TypeAlias = timedelta | int | str
-PhaseName: TypeAlias = Literal[
+type Duration = timedelta | int | str
+PhaseName = Literal[
     "continuous", "pre-open", "opening-auction", "closing-auction", "closed", "halted", "volatility-auction"
 ]
 

@@ -7,7 +7,7 @@ the order of commands: the first report of a later caller completes all earlier 
 import asyncio
 from collections import deque
 from collections.abc import Iterable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES
@@ -23,10 +23,8 @@ _MAX_COMMAND_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "
 #: Commands of one batch, together with one session.
 MAX_BATCHED: Final = MAX_BATCH_BYTES // _MAX_COMMAND_BYTES - 1
 
-R = TypeVar("R", pb.Report, ReportRow)
 
-
-class Caller(Call[list[R]]):
+class Caller[R: (pb.Report, ReportRow)](Call[list[R]]):
     """A caller that waits for the reports of its ``commands``, which it numbers from ``first``.
 
     They must be executed within the ``window``.  Its ``future`` gets TimeoutError when no report has come for
@@ -60,7 +58,7 @@ class Caller(Call[list[R]]):
         self.succeed(self.reports)
 
 
-class Recipients(Generic[R]):
+class Recipients[R: (pb.Report, ReportRow)]:
     """The callers whose commands were executed in one batch; those that have their reports are removed."""
 
     def __init__(self, callers: Iterable[Caller[R]]) -> None:

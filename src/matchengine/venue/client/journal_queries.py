@@ -6,7 +6,7 @@ has passed ``skip_expired`` and the journal has lost nothing within its retentio
 """
 
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -14,8 +14,6 @@ from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
 from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status
-
-AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
 
 MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
@@ -34,7 +32,9 @@ class _Continuation(bytes):
     """The ``next`` of a page, which names no beginning: the caller has all earlier pages of the query."""
 
 
-def next_after(after: object, page: AnyPage) -> bytes:
+def next_after[AnyPage: (pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)](
+    after: object, page: AnyPage
+) -> bytes:
     """The argument ``after`` for the page that follows ``page``, which was read with this ``after``."""
     return page.next if after and not isinstance(after, _Continuation) else _Continuation(page.next)
 

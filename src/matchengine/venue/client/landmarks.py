@@ -13,7 +13,7 @@ import asyncio
 import zlib
 from collections.abc import AsyncGenerator, Awaitable
 from contextlib import aclosing
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc
 import msgspec
@@ -24,8 +24,6 @@ from matchengine.v1.journal_pb2 import BatchesRequest, Paging, TradePage, TradeQ
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange_reads import journal_status
 from matchengine.venue.client.feed_batches import TradeBatch
-
-T = TypeVar("T")
 
 #: The longest wait for a response, which may need a slow disk or a distant leader.  Callers leave a dead node sooner.
 _RESPONSE_S: Final = 12
@@ -182,7 +180,7 @@ async def _end_of_book(channel: grpc.aio.Channel, symbol: str) -> int | None:
     return None if depth is None else int(depth.sequence)
 
 
-async def _if_known(answer: Awaitable[T]) -> T | None:
+async def _if_known[T](answer: Awaitable[T]) -> T | None:
     try:
         return await answer
     except grpc.aio.AioRpcError as error:

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import aclosing
 from heapq import nlargest, nsmallest
 from itertools import chain, islice
-from typing import Any, Generic, Self, TypeAlias, TypeVar
+from typing import Any, Self
 
 from matchengine.exchange.checksum import LEVELS, book_checksum, queue_checksum
 from matchengine.exchange.decimals import format_units
@@ -16,11 +16,7 @@ from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.lag import NO_EVENTS, Lag
 
 #: The orders at a price, oldest first, by their ids.
-OrderQueue: TypeAlias = dict[int, pb.BookOrder]
-
-R = TypeVar("R", pb.BookResponse, pb.BookByOrderResponse)
-#: What a book has at a price.
-L = TypeVar("L", pb.Level, OrderQueue)
+type OrderQueue = dict[int, pb.BookOrder]
 
 
 def _position_of(response: pb.BookResponse | pb.BookByOrderResponse) -> int:
@@ -28,7 +24,7 @@ def _position_of(response: pb.BookResponse | pb.BookByOrderResponse) -> int:
     return NO_EVENTS if response.sequence == response.previous else response.sequence
 
 
-class _Live(ABC, Generic[R, L]):
+class _Live[R: (pb.BookResponse, pb.BookByOrderResponse), L: (pb.Level, OrderQueue)](ABC):
     """A book that follows the exchange: ``async for _ in book`` goes on after each change.
 
     A book whose checksum is wrong is read again.

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from decimal import Decimal
 from functools import partial
 from itertools import pairwise
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.exchange.full_reports import ReportType
 from matchengine.exchange.levels import CONDITIONS, LOSS_ACTIVATIONS, OPEN_ORDER_LIMITS, TWO_STOP_LEGS
@@ -28,7 +28,7 @@ from matchengine.venue.typed_commands import PACKING_GATEWAYS
 from matchengine.venue.typed_records import ReportRow
 
 #: Sends commands under the idempotency key of one step, and returns the reports of the first response to that key.
-Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[list[ReportRow]]]
+type Step = Callable[[Sequence[pb.Command]], Awaitable[list[ReportRow]]]
 
 #: In the place of the exchange's reason: a gateway has refused the request when it first came.
 REFUSED_BEFORE: Final = "REFUSED_BEFORE"

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable
 from decimal import Decimal
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -28,8 +28,6 @@ from matchengine.venue.typed_records import reason_name
 
 _STOPS: Final = (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
 
-T = TypeVar("T")
-
 
 async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
     """An order of the reader's account, open or not, in ``symbol`` or with ``""`` in any; else it has no ``order_id``.
@@ -50,7 +48,7 @@ async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_
     return found if found.account == reader.account and symbol in ("", found.symbol) else pb.OrderResponse()
 
 
-async def if_listed(reading: Awaitable[T], nothing: T) -> T:
+async def if_listed[T](reading: Awaitable[T], nothing: T) -> T:
     """The result of a read about a symbol, or ``nothing`` if the node says that the symbol is not listed."""
     try:
         return await reading

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from datetime import UTC, datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -22,7 +22,7 @@ from matchengine.v1.journal_pb2 import Movement, MovementPage
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
 #: ``past_movements`` of the account's reader.
-_Query: TypeAlias = Callable[..., Awaitable[MovementPage]]
+type _Query = Callable[..., Awaitable[MovementPage]]
 
 #: A leader whose clock is up to a second ahead still stamps commands.
 _MAX_AHEAD_NS: Final = 2 * 10**9

@@ -6,7 +6,7 @@ the sequence that the engine had before the call, which is above the subscriber'
 
 from heapq import merge
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.types import ExecType, Side
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from matchengine.venue.journal.view import JournalView
 
 #: Bought less sold, by the number of the instrument.
-Lots: TypeAlias = dict[int, int]
+type Lots = dict[int, int]
 
 _STEP_BYTES: Final = 256 * 1024
 

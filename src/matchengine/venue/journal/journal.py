@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 from threading import Lock, RLock
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 import msgspec
 
@@ -27,9 +27,6 @@ from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.segment import JournalSegment, compress, decompress
 from matchengine.venue.journal.table import Table
 from matchengine.venue.journal.view import Checkpoint, JournalView, Part
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 #: What stays in memory if nothing else is said.
 MEMORY_BYTES: Final = 64 * 2**20
@@ -152,7 +149,9 @@ class Journal:
 
     # --- on any thread ---------------------------------------------------------------------
 
-    def read(self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs) -> R:
+    def read[**P, R](
+        self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs
+    ) -> R:
         """The result of a query, or of a function of :mod:`cursors`.  What it finds damaged becomes missing."""
         while True:
             view = self.view
@@ -161,7 +160,7 @@ class Journal:
             except DamageError as error:
                 self._lose(view, error)
 
-    def search(
+    def search[**P, R](
         self, reader: Callable[Concatenate[JournalView, P], Search[R]], *arguments: P.args, **options: P.kwargs
     ) -> Iterator[R | None]:
         """As :meth:`read`, for a function that pauses: None for each pause, and then the result."""
@@ -333,7 +332,9 @@ class Journal:
         witnesses = (segment.SUFFIX, _CHECKPOINT, _DROPPED, _EXCUSED)
         directory.recognize(sorted(name for name in names if name.endswith(witnesses)))
 
-        def opened(suffix: str, opener: Callable[[JournalDirectory, str], R], known: Iterable[str] = ()) -> Iterator[R]:
+        def opened[R](
+            suffix: str, opener: Callable[[JournalDirectory, str], R], known: Iterable[str] = ()
+        ) -> Iterator[R]:
             for name in sorted(names.difference(known)):
                 if name.endswith(suffix):
                     try:

@@ -9,7 +9,7 @@ Rules of this file.  A token counts in the log, never in segments, so it holds o
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from struct import Struct
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -29,8 +29,6 @@ from matchengine.venue.journal.records import (
     Search,
 )
 from matchengine.venue.journal.view import JournalView, Part
-
-R = TypeVar("R")
 
 #: A page that has rows to come ends with the part in which it has looked through so much.
 MAX_SCAN_BYTES: Final = 64 * 2**20
@@ -91,7 +89,7 @@ class TradeQuery(msgspec.Struct, frozen=True, kw_only=True):
     first_trade_id: int = 0
 
 
-class Page(msgspec.Struct, Generic[R]):
+class Page[R](msgspec.Struct):
     """As the pages in journal.proto."""
 
     rows: list[R]
@@ -101,9 +99,9 @@ class Page(msgspec.Struct, Generic[R]):
 
 
 #: Yields those of the parts that are worth reading, in their order.
-PartFilter: TypeAlias = Callable[[Iterable[Part]], Iterator[Part]]
+type PartFilter = Callable[[Iterable[Part]], Iterator[Part]]
 #: Yields the matching rows of a part, block by block, each with its log index, and the size of the block.
-_Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int, R]], int]]]
+type _Reader[R] = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int, R]], int]]]
 
 
 # --- pages ---------------------------------------------------------------------------------
@@ -146,7 +144,7 @@ def overlapping(parts: Sequence[Part], match: Match) -> list[Part]:
     ]
 
 
-def read_page(
+def read_page[R](
     view: JournalView, chosen: PartFilter, match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
 ) -> Search[tuple[Page[R], list[Gap]]]:
     """A page of the matching rows, and the gaps that it passes.  With ``needs_row``, it is empty only at the end."""
@@ -216,7 +214,7 @@ def _meets(period: tuple[int, int], match: Match) -> bool:
     return period[1] >= match.first_time and period[0] <= match.last_time
 
 
-def with_gaps(view: JournalView, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
+def with_gaps[R](view: JournalView, page: Page[R], gaps: Sequence[Gap], query: ReportQuery | TradeQuery) -> Page[R]:
     """The page with ``complete_since``, unless the sequence of the query goes on without a break across all gaps."""
     if isinstance(query, TradeQuery):
         column, kind, keys = BOOKS, INSTRUMENT, query.instruments

@@ -1,7 +1,7 @@
 """Sets of log entries, as ranges.  Every result is sorted, and none of its ranges is empty or touches another."""
 
 from collections.abc import Iterable
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 
 class Bounds(Protocol):
@@ -23,7 +23,7 @@ class Range(NamedTuple):
     until: int
 
 
-Ranges: TypeAlias = tuple[Range, ...]
+type Ranges = tuple[Range, ...]
 
 
 def union(*sets: Iterable[Bounds]) -> Ranges:

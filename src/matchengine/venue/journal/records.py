@@ -6,15 +6,14 @@ that have no sequence.  BOOKS has one run for each instrument: for each batch a 
 
 from collections.abc import Generator, Iterable
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
 from matchengine.exchange.types import MAX_INT64
 
-R = TypeVar("R")
 #: A read that may go through the whole journal, and so pauses before each segment or table.
-Search: TypeAlias = Generator[None, None, R]
+type Search[R] = Generator[None, None, R]
 
 REPORTS: Final = 0
 BOOKS: Final = 1

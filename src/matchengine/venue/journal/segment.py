@@ -4,7 +4,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from operator import attrgetter
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 import lz4.block
 import msgspec
@@ -40,9 +40,9 @@ _MAX_RATIO: Final = 256
 #: Blocks that are read at a time.  Each call of the system may have to wait for the interpreter's lock.
 _READ_AHEAD: Final = 16
 
-_Size: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
+type _Size = Annotated[int, msgspec.Meta(ge=0)]
 #: index, time, level, appended_at, client, and the sizes of command, reports, marks and updates
-_Head: TypeAlias = tuple[int, int, int, int, str, _Size, _Size, _Size, _Size]
+type _Head = tuple[int, int, int, int, str, _Size, _Size, _Size, _Size]
 
 
 class JournalSegment:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from matchengine.venue.journal import catalog
 from matchengine.venue.journal.ranges import Range, Ranges, difference, union
@@ -11,7 +11,7 @@ from matchengine.venue.journal.records import Gap
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.table import Table
 
-Part: TypeAlias = JournalSegment | Table
+type Part = JournalSegment | Table
 
 
 class Checkpoint(NamedTuple):

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from itertools import chain, pairwise
-from typing import TYPE_CHECKING, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.v1 import exchange_pb2 as pb
@@ -19,13 +19,8 @@ if TYPE_CHECKING:
 #: Levels or orders of one side that are read at once, without other work in between; it takes less than a millisecond.
 SMALL: Final = 4096
 
-#: What is read of a book, and a slice of it, which fits a message.
-C = TypeVar("C")
-S = TypeVar("S")
-R = TypeVar("R", pb.BookResponse, pb.BookByOrderResponse)
 
-
-class Reading(NamedTuple, Generic[C]):
+class Reading[C](NamedTuple):
     """Some of a book, and where it stands; ``checksum`` is None if the book of that moment is gone."""
 
     sequence: int
@@ -36,7 +31,7 @@ class Reading(NamedTuple, Generic[C]):
     last_price: str = ""
 
 
-class BookChanges(ABC, Generic[C, S, R]):
+class BookChanges[C, S, R: (pb.BookResponse, pb.BookByOrderResponse)](ABC):
     """Reads books for those who follow them.
 
     Each message is made when it is sent, because a large book has thousands of them.

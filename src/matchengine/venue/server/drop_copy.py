@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT
 from matchengine.exchange.layout import BOOK_UPDATE
@@ -22,8 +22,7 @@ _UPDATES_BYTES: Final = CHUNK_BYTES // BOOK_UPDATE.size * BOOK_UPDATE.size
 #: The node applies nothing while it translates reports, so it translates only this many bytes at a time.
 _TRANSLATED_BYTES: Final = UPDATES_PER_SLICE * MIN_FULL_BYTES
 
-M = TypeVar("M", pb.BatchesResponse, pb.DropCopyResponse)
-StreamRequest: TypeAlias = pb.BatchesRequest | pb.DropCopyRequest
+type StreamRequest = pb.BatchesRequest | pb.DropCopyRequest
 
 
 async def send_batches(
@@ -47,7 +46,7 @@ async def send_reports(
     await _send_entries(subscribers, request, partial(_report_responses, subscribers.engine), send)
 
 
-async def _send_entries(
+async def _send_entries[M: (pb.BatchesResponse, pb.DropCopyResponse)](
     subscribers: Subscribers,
     request: StreamRequest,
     responses_for: Callable[[int, Batches], Iterator[M]],

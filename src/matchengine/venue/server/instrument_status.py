@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator
 from contextvars import Context
-from typing import TYPE_CHECKING, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.types import Phase, Rule
@@ -24,7 +24,7 @@ _LOOK_S: Final = 0.25
 _MARKED_RULES: Final = [rule for rule in Rule if rule not in (Rule.TOP_BID, Rule.TOP_ASK)]
 
 #: Numbers that change with the status of an instrument.
-Mark: TypeAlias = tuple[int, ...]
+type Mark = tuple[int, ...]
 
 
 class InstrumentStatuses:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final
 
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
@@ -35,9 +35,7 @@ if TYPE_CHECKING:
     from matchengine.v1.exchange_pb2 import Report
     from matchengine.venue.exchange_machine import RecordedExchange
 
-P = ParamSpec("P")
-R = TypeVar("R")
-ReportReader: TypeAlias = Callable[[JournalView, ReportQuery, Paging, int], Search[Page[bytes]]]
+type ReportReader = Callable[[JournalView, ReportQuery, Paging, int], Search[Page[bytes]]]
 
 #: Rows in a page if the request does not say; and at most, which are about 2 MB.
 _USUAL_ROWS: Final = 1000
@@ -68,13 +66,13 @@ class JournalPages:
         self._traders_share = WorkShare(TRADERS_SHARE)
         self._long_search = asyncio.Lock()
 
-    async def read(
+    async def read[**P, R](
         self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs
     ) -> R:
         """See :meth:`Journal.read`."""
         return await self._on_thread(partial(self._exchange.journal.read, reader, *arguments, **options))
 
-    async def _search(
+    async def _search[**P, R](
         self, reader: Callable[Concatenate[JournalView, P], Search[R]], *arguments: P.args, **options: P.kwargs
     ) -> R:
         """See :meth:`Journal.search`.  It ends with its caller."""
@@ -89,7 +87,7 @@ class JournalPages:
                 pass
             return found
 
-    async def _on_thread(self, work: Callable[[], R]) -> R:
+    async def _on_thread[R](self, work: Callable[[], R]) -> R:
         try:
             return await self.share.on_thread(work)
         except InputError as error:
@@ -108,7 +106,7 @@ class JournalPages:
 
         await self._translate(rows, add)
 
-    async def _translate(self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
+    async def _translate[R](self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
         """Call ``add`` with some rows at a time, and let the node do other work in between."""
         for start in range(0, len(rows), REPORTS_AT_ONCE):
             if start:
@@ -255,7 +253,7 @@ class JournalPages:
         return self._node.cluster_id.encode() or _NO_CLUSTER
 
 
-def _take_turn(search: Iterator[R | None]) -> R | None:
+def _take_turn[R](search: Iterator[R | None]) -> R | None:
     """The result of a search, or None if it needs another turn."""
     end = time.thread_time() + _TURN_S
     return next(found for found in search if found is not None or time.thread_time() >= end)

@@ -1,7 +1,7 @@
 """A book by order as messages: all orders in the order in which they trade, or each change."""
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.checksum import ORDERS, queue_checksum
 from matchengine.exchange.decimals import format_price, format_quantity
@@ -26,7 +26,7 @@ _FEW: Final = 10_000
 _BUY: Final = int(Side.BUY)  # as a number, which is quicker to compare
 
 #: Packed book updates in chunks; those of a whole book add its orders.
-Updates: TypeAlias = tuple[bytes, ...]
+type Updates = tuple[bytes, ...]
 
 
 class OrderChanges(BookChanges[Updates, bytes, pb.BookByOrderResponse]):

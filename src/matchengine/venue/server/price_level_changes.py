@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from struct import Struct
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.checksum import LEVELS, book_checksum
 from matchengine.exchange.decimals import format_price, format_quantity
@@ -27,7 +27,7 @@ _BESIDE_THE_BOOK: Final = (UpdateAction.CROSSED, UpdateAction.UNSEEN)
 _CHANGE: Final = Struct("<H14xq16x")
 
 #: Bids and asks.
-BothSides: TypeAlias = tuple[list[Level], list[Level]]
+type BothSides = tuple[list[Level], list[Level]]
 
 
 class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from itertools import chain
-from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import BusyError
 from matchengine.venue.journal import cursors
@@ -32,9 +32,6 @@ _PAUSE_S: Final = 0.002
 #: The pause is longer for many subscribers: this is about twice as long as sending a message takes.
 _MESSAGE_S: Final = 0.0001
 
-T = TypeVar("T")
-M = TypeVar("M", bound="Message")
-
 
 class FeedKind(Enum):
     """What has a sequence.  That of the log is its index."""
@@ -45,11 +42,11 @@ class FeedKind(Enum):
 
 
 #: A kind, and the number of the account or instrument.
-Feed: TypeAlias = tuple[FeedKind, int]
+type Feed = tuple[FeedKind, int]
 LOG: Final[Feed] = (FeedKind.LOG, 0)
 #: Is called when a feed may have updates; returns whether that causes one more message, after which updates are
 #: gathered.
-FeedListener: TypeAlias = Callable[[], bool]
+type FeedListener = Callable[[], bool]
 
 
 class Subscribers:
@@ -84,7 +81,7 @@ class Subscribers:
         if not self.node.machine_is_readable:
             await self.node.wait_applied(0)
 
-    async def read(self, share: WorkShare, reader: Callable[..., T | None], *arguments: int) -> T:
+    async def read[T](self, share: WorkShare, reader: Callable[..., T | None], *arguments: int) -> T:
         """What a reader of the journal finds, when there is time for it: in memory, or on a thread from the disk.
 
         The engine may be read afterwards.
@@ -100,7 +97,7 @@ class Subscribers:
             await self.readable()
         return found
 
-    async def send(self, share: WorkShare, send: Callable[[M], Awaitable[None]], response: M) -> None:
+    async def send[M: Message](self, share: WorkShare, send: Callable[[M], Awaitable[None]], response: M) -> None:
         """Send a response, and wait until there is time for another one.  The engine may be read afterwards."""
         share.count_message(response.ByteSize())
         await send(response)

@@ -2,14 +2,12 @@
 
 from collections.abc import Collection, Mapping
 from enum import IntEnum
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from matchengine.exchange.decimals import FORMATTERS, MAX_TEXT, PARSERS
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.types import Reason, Unit
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-
-N = TypeVar("N", bound=IntEnum)
 
 
 def check_name(field: str, name: str, max_bytes: int) -> None:
@@ -19,7 +17,7 @@ def check_name(field: str, name: str, max_bytes: int) -> None:
         raise InvalidArgumentError(f"{field}: {name[:MAX_TEXT]!r} is not {rule}")
 
 
-class TypedValues(Generic[N]):
+class TypedValues[N: IntEnum]:
     """Translates messages of one kind, whose fields have the numbers of ``numbers``.
 
     Those with one of the ``units`` are decimal strings, and the others are numbers already.  The fields ``but_for`` are

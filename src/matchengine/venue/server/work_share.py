@@ -4,13 +4,11 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.util.shielding import shield
-
-T = TypeVar("T")
 
 #: The part of a busy node's time that readers may take.
 SHARE: Final = 0.1
@@ -56,7 +54,7 @@ class WorkShare:
         finally:
             self._worked_s += time.thread_time() - began
 
-    async def on_thread(self, work: Callable[[], T]) -> T:
+    async def on_thread[T](self, work: Callable[[], T]) -> T:
         """The result of ``work()``, which may wait for the disk; it runs when there is time for it."""
         worked_s = 0.0
 

@@ -173,7 +173,7 @@ def polling_the_clock():
     due = time.time() + 3
     while time.time() < due:
         pass
-    due = dt.datetime.now(dt.timezone.utc) + dt.timedelta(seconds=2)  # noqa: UP017 - Python 3.9
+    due = dt.datetime.now(dt.timezone.utc) + dt.timedelta(seconds=2)
     while dt.datetime.now(due.tzinfo) < due:
         pass
     timer = later(0.9, int)

@@ -107,7 +107,7 @@ class DescriptorWaits:
 
         def poll(timeout_s: float | None) -> dict[int, int]:
             events: dict[int, int] = {}
-            for event, found in zip(_LIST_EVENTS, select(*files, timeout_s)):  # noqa: B905 - new in Python 3.10
+            for event, found in zip(_LIST_EVENTS, select(*files, timeout_s)):
                 for descriptor in _descriptors_of(found):
                     events[descriptor] = events.get(descriptor, 0) | event
             return events
@@ -116,7 +116,7 @@ class DescriptorWaits:
         events = self.wait_for(_descriptors_of(files[0]), _LIST_EVENTS[0], poll, timeout_s)
         return tuple(
             [file for file in listed if events.get(_descriptor_of(file), 0) & event]
-            for event, listed in zip(_LIST_EVENTS, files)  # noqa: B905 - as above
+            for event, listed in zip(_LIST_EVENTS, files)
         )
 
     # --- one descriptor --------------------------------------------------------------------
@@ -156,7 +156,7 @@ class DescriptorWaits:
             return
         if timeout_s == 0:
             raise BlockingIOError(errno.EWOULDBLOCK, os.strerror(errno.EWOULDBLOCK))
-        raise socket.timeout("timed out")  # noqa: UP041 - it is a class of its own in Python 3.9
+        raise socket.timeout("timed out")
 
     # --- the threads of a pool, which wait for its pipes for as long as it lives -------------
 

@@ -94,4 +94,4 @@ def _word_of(value: object) -> str:
 
 def _now(clock: MarketClock) -> datetime:
     """Not by ``datetime.now``: a statement with many rows would count as polling, and wait with SQLite's locks."""
-    return datetime.fromtimestamp(clock.now_ms / 1000, timezone.utc)  # noqa: UP017 - Python 3.9
+    return datetime.fromtimestamp(clock.now_ms / 1000, timezone.utc)

@@ -16,7 +16,7 @@ from matchengine.gateways.web.futures.request_connection import FuturesRequests
 from matchengine.gateways.web.server.actions import Action, Subject
 from matchengine.gateways.web.server.api_errors import rejection
 from matchengine.gateways.web.server.binance_weights import Weight
-from matchengine.gateways.web.server.operations import ApiOperation, P, weights_of
+from matchengine.gateways.web.server.operations import ApiOperation, Part, weights_of
 from matchengine.gateways.web.spot.operations import OPERATIONS, WEIGHTS
 from matchengine.gateways.web.spot.request_connection import SpotRequests
 
@@ -68,7 +68,7 @@ class Product:
         return self.weights.get(operation.removeprefix(self.method_prefix), 0)
 
 
-def _routes_of(operations: Sequence[ApiOperation[P]]) -> dict[str, Route]:
+def _routes_of[P: Part](operations: Sequence[ApiOperation[P]]) -> dict[str, Route]:
     return {name: Route(each.action, each.subject) for each in operations for name in each.names}
 
 

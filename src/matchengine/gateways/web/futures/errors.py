@@ -1,13 +1,13 @@
 """The errors of Binance's futures for the exchange's reasons."""
 
 from collections.abc import Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from matchengine.gateways.web.server import api_errors
 from matchengine.gateways.web.server.api_errors import ApiError
 
 #: The code and the text for each reason.
-Errors: TypeAlias = Mapping[str, tuple[int, str]]
+type Errors = Mapping[str, tuple[int, str]]
 
 BELOW_MIN_PRICE: Final = (-4013, "Price less than min price.")
 ABOVE_MAX_QUANTITY: Final = (-4005, "Quantity greater than max quantity.")

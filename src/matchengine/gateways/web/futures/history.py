@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.refusals import MAX_PERIOD_NS
@@ -15,8 +15,6 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, next_after
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.typed_records import ReportRow
 
-T = TypeVar("T")
-
 #: If the newest reports have too few rows, this many times as many are read.
 _GROWTH: Final = 8
 
@@ -27,7 +25,7 @@ async def chosen_symbol(futures: Futures, call: Call, *, is_required: bool = Fal
     return name and await futures.market_data.listed(name)
 
 
-async def read_history(
+async def read_history[T](
     futures: Futures,
     call: Call,
     query: Callable[..., Awaitable[ReportPage]],

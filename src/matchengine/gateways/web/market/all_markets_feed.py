@@ -6,7 +6,7 @@ those are read further.  A window is added up again only after a trade, or when 
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.market.market_feeds import TICK_S
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
@@ -18,7 +18,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
 
 #: Reads many markets, a few at a time.
-ReadEach: TypeAlias = Callable[[Sequence[str], Callable[[str], Awaitable[Any]]], Awaitable[list[Any]]]
+type ReadEach = Callable[[Sequence[str], Callable[[str], Awaitable[Any]]], Awaitable[list[Any]]]
 
 #: If more markets change between two events, the pause grows in proportion, which bounds the load of the nodes.
 _MARKETS_PER_TICK: Final = 100

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -17,7 +17,7 @@ Pairs = list[tuple[str, str]]
 #: The fields of a 24-hour ticker: the name in a response, the letter in an event, and the value.
 DayFields = list[tuple[str, str, Any]]
 #: Of a feed, or of a query.
-AnyTrade: TypeAlias = TradeRow | pb.Trade
+type AnyTrade = TradeRow | pb.Trade
 
 _BEST_LETTERS: Final = {"symbol": "s", "bidPrice": "b", "bidQty": "B", "askPrice": "a", "askQty": "A"}
 

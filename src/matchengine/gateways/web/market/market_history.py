@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 from itertools import pairwise
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import GapError
 from matchengine.gateways.web.market.candles import (
@@ -47,8 +47,6 @@ _READS_AT_ONCE: Final = 128
 #: A sum is divided at the last multiple of each before the last trade, so that the nodes seldom add up long pieces.
 _PIECES_MS: Final = (60 * SECOND_MS, 10 * SECOND_MS, SECOND_MS)
 
-T = TypeVar("T")
-
 
 class _SharedQueries:
     """Runs each query once for all callers with the same arguments.  Its rows must be final."""
@@ -59,7 +57,7 @@ class _SharedQueries:
         self._since_s = time.monotonic()
         self._room = asyncio.Semaphore(at_once)
 
-    async def ask(self, query: Callable[..., Coroutine[Any, Any, Sequence[T]]], *arguments: Any) -> Sequence[T]:
+    async def ask[T](self, query: Callable[..., Coroutine[Any, Any, Sequence[T]]], *arguments: Any) -> Sequence[T]:
         """The answer of ``query(*arguments)``."""
         if self._rows > _MAX_ROWS or time.monotonic() - self._since_s > SHARED_S:
             self._answers = {}
@@ -76,7 +74,7 @@ class _SharedQueries:
             # The traceback of a shared error would grow with each caller.
             raise error.with_traceback(None) from None
 
-    def _begin(self, key: object, query: Callable[[], Coroutine[Any, Any, Sequence[T]]]) -> None:
+    def _begin[T](self, key: object, query: Callable[[], Coroutine[Any, Any, Sequence[T]]]) -> None:
         """Run a query in the room that was taken for it, unless another caller has begun it meanwhile."""
         if key in self._answers:
             self._room.release()
@@ -333,7 +331,7 @@ def _pieces_of(interval: str, limit: int) -> tuple[int, int]:
     return (DAY_MS, 31 * limit) if interval == MONTH else (INTERVALS[interval], limit)
 
 
-async def where_kept(read: Callable[[int], Awaitable[T]], interval: str, since_ms: int, until_ms: int | None) -> T:
+async def where_kept[T](read: Callable[[int], Awaitable[T]], interval: str, since_ms: int, until_ms: int | None) -> T:
     """``read(since_ms)``, or else from the first interval that is kept whole, if that begins up to ``until_ms``."""
     while True:
         try:

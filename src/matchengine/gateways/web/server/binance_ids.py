@@ -6,15 +6,13 @@ No other file knows these constants.
 
 from collections.abc import Awaitable, Callable, Mapping
 from copy import copy
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.venue.typed_records import ReportRow
-
-T = TypeVar("T")
 
 
 class Numbering(NamedTuple):
@@ -61,7 +59,7 @@ def shown_report(report: ReportRow) -> ReportRow:
     return replace(report, futures=terms)
 
 
-async def call_with_exchange_id(
+async def call_with_exchange_id[T](
     method: Callable[[Call], Awaitable[T]], call: Call, *, is_lower_bound: bool = False
 ) -> T:
     """Call a method of futures with the exchange's id in ``orderId``, which names an order or is a lower bound."""

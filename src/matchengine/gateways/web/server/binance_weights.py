@@ -9,15 +9,15 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from http import HTTPStatus
 from math import ceil
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.limits import MINUTE_S, IntervalCounts, too_many, weight_row
 from matchengine.gateways.web.server.numbers import milliseconds
 
-Values: TypeAlias = Mapping[str, str]
+type Values = Mapping[str, str]
 #: A number, or the function that finds it in the parameters.  A request of weight 0 weighs 1 if it fails.
-Weight: TypeAlias = int | Callable[[Values], int]
+type Weight = int | Callable[[Values], int]
 
 UNCOUNTED: Final = None
 #: Binance does not publish how many requests it answers with 429 in a minute before it bans.

@@ -10,7 +10,7 @@ import ssl
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
@@ -35,7 +35,7 @@ _MAX_LINE_BYTES: Final = 16 * 1024
 #: What a client may send before its request begins.  The body can arrive together with the head.
 _MAX_EARLY_BYTES: Final = 96 * 1024
 
-HttpHandler: TypeAlias = Callable[[web.BaseRequest, "HttpConnection"], Awaitable[web.StreamResponse]]
+type HttpHandler = Callable[[web.BaseRequest, "HttpConnection"], Awaitable[web.StreamResponse]]
 
 
 @asynccontextmanager

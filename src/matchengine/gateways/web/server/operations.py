@@ -5,7 +5,7 @@ import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from hashlib import blake2b
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 from urllib.parse import urljoin
 
 import msgspec
@@ -36,11 +36,8 @@ class Part(Protocol):
     server: Server
 
 
-P = TypeVar("P", bound=Part)
-
-
 @dataclass(frozen=True, slots=True)
-class ApiOperation(Generic[P]):
+class ApiOperation[P: Part]:
     """``path`` is below ``/api/v3/`` unless it begins with a slash; ``name`` is its name by WebSocket, or empty.
 
     A signed method is for the keys of accounts, for those of operators, or with None for both.
@@ -123,7 +120,7 @@ class ApiOperation(Generic[P]):
             turns.end()
 
 
-def weights_of(operations: Sequence[ApiOperation[P]]) -> dict[str, Weight]:
+def weights_of[P: Part](operations: Sequence[ApiOperation[P]]) -> dict[str, Weight]:
     """Binance's weights of the operations that it counts, by each of their names."""
     return {name: each.binance_weight for each in operations if each.binance_weight is not None for name in each.names}
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, TIMEOUT, ApiError
 from matchengine.gateways.web.server.call import Call
@@ -20,8 +20,6 @@ from matchengine.venue.client.journal_queries import no_longer_kept
 
 DEFAULT_ROWS: Final = 500
 MAX_ROWS: Final = 1000
-
-T = TypeVar("T")
 
 
 def first_id(parameters: Parameters, name: str) -> int:
@@ -66,7 +64,7 @@ async def in_time() -> AsyncIterator[None]:
         raise ApiError(*TIMEOUT) from None
 
 
-async def read_rows(
+async def read_rows[T](
     server: Server, call: Call, query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], first: int
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""

@@ -6,7 +6,7 @@ from collections.abc import ItemsView, Mapping
 from collections.abc import Set as AbstractSet
 from copy import copy
 from decimal import Decimal
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import unquote_plus
 
 import msgspec
@@ -31,8 +31,6 @@ _EMPTY: Final = {
     "newClientOrderId": (-1118, "New client order ID was empty."),
     "origClientOrderId": (-1119, "Original client order ID was empty."),
 }
-
-T = TypeVar("T")
 
 
 def parse_form(*texts: str) -> dict[str, str]:
@@ -168,7 +166,7 @@ class Parameters:
         """The number of results that is wanted; a number above the highest one counts as that, as at Binance."""
         return min(self.number("limit", default, low=1), high)
 
-    def choice(self, name: str, choices: Mapping[str, T], error: ApiError | None = None) -> T:
+    def choice[T](self, name: str, choices: Mapping[str, T], error: ApiError | None = None) -> T:
         """The value that ``choices`` has for the text; raises ``error``, by default -1130, for any other text."""
         text = self.text(name)
         if text not in choices:

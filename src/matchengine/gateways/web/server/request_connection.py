@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from time import monotonic_ns
-from typing import Any, Final, Generic, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 from weakref import WeakSet
 
 from matchengine.gateways.measurements import OK
@@ -37,10 +37,7 @@ class LimitedPart(Part, Protocol):
         """The limits of orders as Binance announces them, with what an ``account`` has used of them."""
 
 
-P = TypeVar("P", bound=LimitedPart)
-
-
-class RequestConnection(WebConnection, Generic[P]):
+class RequestConnection[P: LimitedPart](WebConnection):
     """A client that sends requests.  With ``tells_limits``, answers have ``rateLimits`` unless a request declines."""
 
     #: A client may put this before the name of a method.

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import lru_cache, partial
 from itertools import count
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.measurements import RequestCounts
@@ -37,9 +37,6 @@ MAX_ACCOUNTS: Final = 2000
 #: Markets that are read at the same time for one request about several, and for all such requests.
 _AT_ONCE: Final = 8
 _AT_ONCE_FOR_ALL: Final = 32
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 class Settings(NamedTuple):
@@ -148,7 +145,7 @@ class Server:
         """Raise ForbiddenError unless the account is granted, for a method that reads nothing else of it."""
         await self.reader_of(call).last_report()
 
-    async def read_each(self, keys: Sequence[K], read: Callable[[K], Awaitable[T]]) -> list[T]:
+    async def read_each[K, T](self, keys: Sequence[K], read: Callable[[K], Awaitable[T]]) -> list[T]:
         """``read(key)`` of each market or account, a few at a time.  A request about one does not wait for others."""
         if len(keys) == 1:
             return [await read(keys[0])]
@@ -167,7 +164,7 @@ class Server:
                     each.cancel()  # after a failure, the others would keep their places in the queue
         return found
 
-    async def with_each(self, feeds: Sequence[K], act: Callable[[K], Awaitable[None]]) -> None:
+    async def with_each[K](self, feeds: Sequence[K], act: Callable[[K], Awaitable[None]]) -> None:
         """``act(feed)`` for each feed that the cluster still serves, a few at a time."""
 
         async def unless_refused(feed: K) -> None:

@@ -12,7 +12,7 @@ from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -61,11 +61,7 @@ class StreamEvents:
 
 
 #: Takes events at once; it must not block.
-Subscriber: TypeAlias = Callable[[StreamEvents], None]
-
-P = ParamSpec("P")
-K = TypeVar("K", bound=Hashable)
-F = TypeVar("F", bound="SharedFeed")
+type Subscriber = Callable[[StreamEvents], None]
 
 
 class SharedFeed(ABC):
@@ -260,7 +256,7 @@ class SharedFeed(ABC):
         """Whether it has subscribers, or a caller waits for it."""
         return bool(self._subscribers or self._callers)
 
-    def publish(self, stream: str, event: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
+    def publish[**P](self, stream: str, event: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Tell all subscribers of a stream ``event(...)``, which is made and encoded once, or not at all."""
         if stream in self._subscribers:
             self.publish_all(stream, [event(*args, **kwargs)])
@@ -285,7 +281,7 @@ class SharedFeed(ABC):
             subscriber(gap)
 
 
-class SharedFeeds(Generic[K, F]):
+class SharedFeeds[K: Hashable, F: SharedFeed]:
     """At most ``most`` feeds of one kind, which ``make`` makes when they are wanted.  Unused ones end."""
 
     def __init__(self, make: Callable[[K], F], most: int) -> None:

@@ -6,13 +6,13 @@ the JSON of :mod:`.order_answers` and returns a changed copy, as the last step b
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import wraps
-from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeAlias, TypeVar
+from typing import Any, Concatenate, Final, Protocol
 
 from matchengine.gateways.web.server.binance_ids import LIST_IDS
 from matchengine.gateways.web.server.numbers import fixed
 from matchengine.gateways.web.spot.cancel_ids import CancelIds
 
-Fields: TypeAlias = dict[str, Any]
+type Fields = dict[str, Any]
 
 _ZERO: Final = fixed("0")
 _DECIMALS: Final = 8
@@ -27,13 +27,10 @@ class _Product(Protocol):
     as_binance: bool
 
 
-S = TypeVar("S", bound=_Product)
-P = ParamSpec("P")
-T = TypeVar("T")
-_Method: TypeAlias = Callable[Concatenate[S, P], Awaitable[T]]
+type _Method[S: _Product, **P, T] = Callable[Concatenate[S, P], Awaitable[T]]
 
 
-def binance_form(form: Callable[[T], T]) -> Callable[[_Method[S, P, T]], _Method[S, P, T]]:
+def binance_form[T, S: _Product, **P](form: Callable[[T], T]) -> Callable[[_Method[S, P, T]], _Method[S, P, T]]:
     """A decorator for a method whose response passes through ``form`` if the gateway has ``as_binance``."""
 
     async def converted(response: Awaitable[T]) -> T:

@@ -8,7 +8,7 @@ announces only the filters that the exchange itself enforces.
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.market.market_tickers import AVERAGE_MINUTES
 from matchengine.gateways.web.market.markets import MAX_WITHOUT_RULE, ListedMarket
@@ -20,7 +20,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.tick_table import TickTable
 
 #: A filter as JSON.
-Row: TypeAlias = dict[str, Any]
+type Row = dict[str, Any]
 
 #: Of ticks and of lots.
 _MAX_UNITS: Final = 2**63 - 1

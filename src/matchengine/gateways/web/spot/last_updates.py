@@ -7,7 +7,7 @@ start needs nothing from before that start.
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from functools import partial
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, period, skips_expired
@@ -19,9 +19,8 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.typed_records import ReportRow
 
-T = TypeVar("T")
 #: Returns the rows of the response that some orders give, by their ids.
-_Selector: TypeAlias = Callable[[list[ReportRow]], Awaitable[dict[int, T]]]
+type _Selector[T] = Callable[[list[ReportRow]], Awaitable[dict[int, T]]]
 
 #: Orders that are read beyond the limit, because some have been updated after the period.
 _SPARE_ORDERS: Final = 200
@@ -67,12 +66,12 @@ class LastUpdates:
     def _is_in_period(self, time: int) -> bool:
         return time >= (self._since or 0) and (self._until is None or time < self._until)
 
-    async def _read(self, select: _Selector[T]) -> list[T]:
+    async def _read[T](self, select: _Selector[T]) -> list[T]:
         if self._since is None:
             return _by_id(await self._last(select))[-self._limit :]
         return _by_id(await self._first(select))[: self._limit]
 
-    async def _first(self, select: _Selector[T]) -> dict[int, T]:
+    async def _first[T](self, select: _Selector[T]) -> dict[int, T]:
         rows = await select(await self._older_orders())
         async with aclosing(self._reader.pages(self._orders, since=self._since, limit=self._page_rows)) as pages:
             async for page in pages:
@@ -92,7 +91,7 @@ class LastUpdates:
         pages = await self._server.read_each([*order_ids], lambda order_id: self._orders(order_id=order_id))
         return [order for page in pages for order in page_rows(page)]
 
-    async def _last(self, select: _Selector[T]) -> dict[int, T]:
+    async def _last[T](self, select: _Selector[T]) -> dict[int, T]:
         for size in (self._page_rows, MAX_PAGE_ROWS):
             orders = page_rows(await self._orders(newest=True, limit=size))
             rows = await select(orders)
@@ -104,5 +103,5 @@ class LastUpdates:
         return rows
 
 
-def _by_id(rows: dict[int, T]) -> list[T]:
+def _by_id[T](rows: dict[int, T]) -> list[T]:
     return [rows[each] for each in sorted(rows)]

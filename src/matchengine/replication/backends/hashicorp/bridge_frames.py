@@ -6,15 +6,13 @@
 from collections.abc import Iterator
 from enum import IntEnum, StrEnum
 from struct import Struct
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from matchengine.errors import EngineError
 from matchengine.replication.raft.types import Entry, EntryType, Server
 from matchengine.util.decoded_types import prepared
-
-T = TypeVar("T")
 
 VERSION: Final = 6
 MAX_FRAME: Final = 64 * 1024 * 1024
@@ -238,7 +236,7 @@ def decode_number(body: bytes) -> int:
     return int(number)
 
 
-def decode_json(body: bytes, kind: type[T]) -> T:
+def decode_json[T](body: bytes, kind: type[T]) -> T:
     """A JSON body; raises EngineError if it is not valid."""
     try:
         return msgspec.json.decode(body, type=prepared(kind))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc
 import msgspec
@@ -105,7 +105,6 @@ from matchengine.util.shielding import shield, shield_opening
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _LAST_WORDS_S: Final = 5.0
 _ACCEPT_PAUSE_S: Final = 1.0
@@ -602,7 +601,7 @@ class HashicorpBackend:
         else:
             self._applier.wait_beyond(index, done)
 
-    def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
+    def examine[T](self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """Run ``query()`` on the worker, after everything that Raft has applied."""
 
         def settled(outcome: frames.BridgeOutcome | Failure) -> None:

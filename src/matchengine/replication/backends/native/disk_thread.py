@@ -4,11 +4,11 @@ import asyncio
 import threading
 from collections.abc import Callable, Sequence
 from queue import SimpleQueue
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from matchengine.replication.raft.ready import Write
 
-_Job: TypeAlias = tuple[Write, Callable[[Exception | None], None]]
+type _Job = tuple[Write, Callable[[Exception | None], None]]
 
 
 class Performer(Protocol):

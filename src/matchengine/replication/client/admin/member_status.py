@@ -5,7 +5,7 @@ import contextlib
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 
 import grpc
 import msgspec
@@ -19,8 +19,6 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.util.link_timeout import LinkTimeout
 from matchengine.v1.cluster_pb2 import SlowTransfer, StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
-
-T = TypeVar("T")
 
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
@@ -521,7 +519,7 @@ async def known_members(admin: Admin, addresses: Sequence[str]) -> dict[str, str
     return {}
 
 
-async def ask_twice(call: Callable[[float], Awaitable[T]]) -> T:
+async def ask_twice[T](call: Callable[[float], Awaitable[T]]) -> T:
     """Return ``await call(timeout_s)``; if it times out, repeat it once with a longer timeout.
 
     To a distant node, TLS handshakes or a lost packet can take up the whole first timeout.  A handshake continues after

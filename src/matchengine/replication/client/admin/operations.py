@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import TypeVar
 
 import grpc
 
@@ -29,8 +28,6 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.wire import raft_admin_pb2 as pb
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
-
-T = TypeVar("T")
 
 _CHANGE_S = 30.0
 _REFUSALS = (
@@ -252,7 +249,7 @@ def _upgrade_error(leader: str, error: grpc.aio.AioRpcError) -> MatchEngineError
     return MatchEngineError(text)
 
 
-async def at_leader(addresses: str, tls: str, call: Callable[[Admin, str], Awaitable[T]]) -> T:
+async def at_leader[T](addresses: str, tls: str, call: Callable[[Admin, str], Awaitable[T]]) -> T:
     """The result of ``call(admin, leader_address)``; MatchEngineError if no leader is found or it does not answer."""
     known, channels = parse_addresses(addresses), Channels(tls)
     try:

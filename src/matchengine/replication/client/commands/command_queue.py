@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Sized
 from enum import Enum
 from itertools import islice
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from matchengine.errors import (
     MatchEngineError,
@@ -26,10 +26,6 @@ from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import LinkTimeout
 
-C = TypeVar("C")
-T = TypeVar("T")
-S = TypeVar("S", bound=Sized)
-
 #: Time for a node that still reports to be the leader to make progress with small commands, in seconds.
 TIMEOUT_S: Final = 5.0
 #: The next answer waits for one message to the leader and one append to its followers, not for all that is in flight.
@@ -42,7 +38,7 @@ class MovedError(Exception):
     """The stream must be replaced by a new one; another node may lead."""
 
 
-class NumberedCommand(Generic[C, T]):
+class NumberedCommand[C, T]:
     """A command without a complete answer; ``ticket`` is what the owner needs to complete it.
 
     ``position`` is the received part of its answer, in the units of the slices.  ``is_call`` if it is the request of a
@@ -59,7 +55,7 @@ class NumberedCommand(Generic[C, T]):
         self.position = 0
 
 
-class Taken(NamedTuple, Generic[T]):
+class Taken[T](NamedTuple):
     """The command that a response belongs to, and the number of its units that are already ``known``."""
 
     ticket: T
@@ -67,7 +63,7 @@ class Taken(NamedTuple, Generic[T]):
     is_last: bool
 
 
-class CommandQueue(Generic[C, T]):
+class CommandQueue[C, T]:
     """The commands of one session, from their submission to their answers.
 
     ``session_id`` is 0 until the session is open.  ``acknowledged`` is the sequence of the last complete answer, and is
@@ -162,7 +158,7 @@ class CommandQueue(Generic[C, T]):
         self.sent(numbered.sequence)
         return numbered
 
-    def further_to_write(self: CommandQueue[S, T], max_count: int, max_bytes: int) -> list[S]:
+    def further_to_write[S: Sized](self: CommandQueue[S, T], max_count: int, max_bytes: int) -> list[S]:
         """The commands that share a request with the one from :meth:`next_to_write`; they count as written too."""
         further = []
         room = max_bytes
@@ -278,7 +274,7 @@ def status_name(status: int) -> str:
     return SessionStatus(status).name if status in set(SessionStatus) else str(status)
 
 
-class LoneCommand(Generic[C, T]):
+class LoneCommand[C, T]:
     """Judges the unary calls with the command that has ``sequence``, while no other command is in flight."""
 
     def __init__(self, commands: CommandQueue[C, T], sequence: int) -> None:

@@ -18,7 +18,7 @@ Each change of state begins an attempt, and callbacks of earlier attempts are ig
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from matchengine.errors import MatchEngineError, SessionRefusedError
 from matchengine.replication.client.commands.command_queue import (
@@ -44,13 +44,10 @@ from matchengine.replication.client.nodes.leader_search import LeaderSearch, pau
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import LinkTimeout
 
-C = TypeVar("C")
-T = TypeVar("T")
-
 KEEP_ALIVE_S: Final = 15.0
 
 
-class SessionDriver(Generic[C, T]):
+class SessionDriver[C, T]:
     """Drives one session, whose commands are in ``commands``.
 
     ``leader`` is the address of the last known leader, ``streams`` the number of streams so far.  ``is_over`` after the

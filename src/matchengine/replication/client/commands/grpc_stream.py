@@ -2,7 +2,7 @@
 
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import grpc
 
@@ -17,14 +17,12 @@ if TYPE_CHECKING:
     from matchengine.replication.client.commands.session import ClientSession
     from matchengine.replication.client.commands.tickets import Ticket
 
-C = TypeVar("C")
-A = TypeVar("A")
 
 #: What a write to a broken stream raises.  The reader gets the stream's error.
 _BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 
 
-class GrpcStream(Generic[C, A]):
+class GrpcStream[C, A]:
     """See :class:`client.contracts.CommandStream`: a task that writes, and one that reads."""
 
     def __init__(self, session: ClientSession[C, A], calls: Calls, leader: str) -> None:

@@ -26,7 +26,7 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from math import inf
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import grpc
@@ -59,14 +59,11 @@ from matchengine.replication.transport.grpc_threads import require_grpc_threads
 
 logger = logging.getLogger(__name__)
 
-C = TypeVar("C")
-A = TypeVar("A")
-T = TypeVar("T")
 
 #: Opens the stream of a session to the node at an address.
-NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
+type NewStream = Callable[["ClientSession[Any, Any]", Calls, str], CommandStream]
 #: A command, and the function that gets each of its responses.
-Prepared: TypeAlias = tuple[C, Callable[[Any], None]]
+type Prepared[C] = tuple[C, Callable[[Any], None]]
 
 TIMEOUT_S: Final = 10.0
 #: The default limit for unanswered commands or batches, equal to the number of requests that a node reads ahead on a
@@ -89,7 +86,7 @@ class SessionState(Enum):
     CLOSED = auto()
 
 
-class ClientSession(Generic[C, A]):
+class ClientSession[C, A]:
     """One session with a cluster; at most ``window`` commands, or batches of them, may be unanswered.
 
     ``watch``, if set, is called after every write of commands to the stream, and after every response from it.
@@ -481,7 +478,7 @@ class ClientSession(Generic[C, A]):
 
     # --- calls to the leader without a sequence number -------------------------------------
 
-    async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
+    async def ask_leader[T](self, ask: Callable[[str], Awaitable[T]]) -> T:
         """Return the result of ``ask(address)`` for the leader; if another node takes over meanwhile, ask that node.
 
         ``ask`` must not change the cluster, must have its own timeout, and must not raise gRPC errors.
@@ -495,7 +492,7 @@ class ClientSession(Generic[C, A]):
             self.driver.moved_from(leader, successor)
             leader = successor
 
-    async def call_leader(self, call: Callable[[str], Awaitable[T]]) -> T:
+    async def call_leader[T](self, call: Callable[[str], Awaitable[T]]) -> T:
         """Wait for a leader, and make one ``call`` with its address.
 
         Commands may overtake the call.  Raises gRPC's errors, and the same errors as :meth:`submit`.

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from math import inf
 from types import TracebackType
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from matchengine.errors import (
     NotSentError,
@@ -18,11 +18,8 @@ from matchengine.replication.client.nodes.connecting import parse_addresses
 from matchengine.replication.client.nodes.known_nodes import KnownNodes
 from matchengine.replication.client.pace import timeout_text
 
-C = TypeVar("C")
-A = TypeVar("A")
 
-
-class SessionClient(Generic[C, A]):
+class SessionClient[C, A]:
     """The base class of clients that have a session.
 
     It connects at its first call, or at once with ``async with`` or :meth:`open`, and again after a failure.

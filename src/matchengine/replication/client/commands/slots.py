@@ -3,12 +3,10 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 from matchengine.replication.client.commands.tickets import Ticket
 from matchengine.replication.client.pace import Pace, TooLateError
-
-T = TypeVar("T", bound=Ticket[Any] | None)
 
 
 class Slots:
@@ -21,7 +19,7 @@ class Slots:
         self._users = 0
         self._newest_deadline_s = inf
 
-    async def fill(self, enqueue: Callable[[], Awaitable[T]], deadline_s: float = inf) -> T:
+    async def fill[T: Ticket[Any] | None](self, enqueue: Callable[[], Awaitable[T]], deadline_s: float = inf) -> T:
         """Wait for a slot, and then for ``enqueue()``.  If that returns a ticket, the slot is held until it ends."""
         self._users += 1
         self._newest_deadline_s = deadline_s

@@ -2,29 +2,25 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 import grpc
 
 from matchengine.errors import MatchEngineError
 
-A = TypeVar("A")
-C_contra = TypeVar("C_contra", contravariant=True)
-A_co = TypeVar("A_co", covariant=True)
 
-
-class Wire(Protocol[C_contra, A_co]):
+class Wire[C, A](Protocol):
     """Encodes the commands and decodes the answers of one gRPC service."""
 
     def open(self, channel: grpc.aio.Channel) -> Any:
         """Open a bidirectional stream."""
         ...
 
-    def request(self, session_id: int, sequence: int, acknowledged: int, command: C_contra, position: int) -> Any:
+    def request(self, session_id: int, sequence: int, acknowledged: int, command: C, position: int) -> Any:
         """Build the request for one command, asking for its answer from ``position`` onwards."""
         ...
 
-    def command_bytes(self, command: C_contra) -> int:
+    def command_bytes(self, command: C) -> int:
         """About how many bytes the command adds to a request."""
         ...
 
@@ -36,28 +32,28 @@ class Wire(Protocol[C_contra, A_co]):
         """The response without its first ``known`` units."""
         ...
 
-    def answer(self, response: Any) -> A_co:
+    def answer(self, response: Any) -> A:
         """The result for the caller, from a single response."""
         ...
 
-    def assembly(self) -> Assembly[A_co]:
+    def assembly(self) -> Assembly[A]:
         """A new object that joins the slices of an answer."""
         ...
 
 
-class Assembly(Protocol[A_co]):
+class Assembly[A](Protocol):
     """Joins the responses to one command."""
 
     def add(self, response: Any) -> None:
         """Add the next response."""
         ...
 
-    def whole(self) -> A_co:
+    def whole(self) -> A:
         """The result for the caller, from all responses."""
         ...
 
 
-class Ticket(Generic[A]):
+class Ticket[A]:
     """Tracks one queued command for the caller that awaits its answer.
 
     ``heard`` is called with each response, until the caller gives up.  With ``keeps``, the responses are also joined

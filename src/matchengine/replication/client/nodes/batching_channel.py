@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import math
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from weakref import WeakKeyDictionary, WeakSet
 
 import grpc
@@ -20,8 +20,6 @@ from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
 from matchengine.util.work_in_flight import abandon
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
-
-S = TypeVar("S")
 
 #: An idle stream ends after this time, because it counts as an open call and keeps an outdated connection open.
 IDLE_S: Final = 5.0
@@ -96,7 +94,7 @@ def rpc_error(code: int, details: str, metadata: Mapping[str, str]) -> grpc.aio.
     return grpc.aio.AioRpcError(_CODES.get(code, grpc.StatusCode.UNKNOWN), grpc.aio.Metadata(), trailing, details)
 
 
-def stub_on(channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) -> S:
+def stub_on[S](channel: grpc.aio.Channel, kind: Callable[[grpc.aio.Channel], S]) -> S:
     """A service's stub on a :class:`BatchingChannel`.  It is cached, because making one takes longer than a read."""
     stubs = cast("BatchingChannel", channel).stubs
     if (stub := stubs.get(kind)) is None:

@@ -10,7 +10,7 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from statistics import median
-from typing import Final, TypeAlias
+from typing import Final
 
 import grpc
 
@@ -27,7 +27,7 @@ FIRST_CALLS: Final = 10
 KEPT_CALLS: Final = 24
 
 #: Returns how many seconds one call on a channel takes; infinite if the node does not answer.
-CallTimer: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[float]]
+type CallTimer = Callable[[grpc.aio.Channel], Awaitable[float]]
 
 
 async def time_call(channel: grpc.aio.Channel) -> float:

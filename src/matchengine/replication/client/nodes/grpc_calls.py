@@ -5,7 +5,7 @@ import logging
 import random
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc
 
@@ -21,7 +21,6 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 #: A follower is asked again after this multiple of the time that its answer took, up to MAX_PAUSE_S.
 _BACKOFF: Final = 4
@@ -118,7 +117,7 @@ class Calls:
 
     # --- calls to the leader ---------------------------------------------------------------
 
-    async def while_leading(self, leader: str, call: Awaitable[T]) -> T:
+    async def while_leading[T](self, leader: str, call: Awaitable[T]) -> T:
         """The result of a call to ``leader``, however slow.
 
         It fails as UNAVAILABLE once another node leads, or its dead connection has been replaced.

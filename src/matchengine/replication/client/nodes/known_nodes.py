@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Sequence
 from functools import cached_property
 from hashlib import blake2b
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import grpc
 
@@ -33,8 +33,8 @@ SURVEY_S: Final = 5.0
 _MAX_MEMBERS: Final = 32
 
 #: Whether the node on a channel serves a linearizable read in time: it runs, reaches the leader, and has caught up.
-CurrencyProbe: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[bool]]
-_Job: TypeAlias = Callable[[str], Coroutine[Any, Any, Any]]
+type CurrencyProbe = Callable[[grpc.aio.Channel], Awaitable[bool]]
+type _Job = Callable[[str], Coroutine[Any, Any, Any]]
 
 
 class KnownNodes:

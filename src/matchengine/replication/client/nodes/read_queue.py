@@ -7,12 +7,10 @@ a result that comes after its deadline reaches no other read.
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from matchengine.replication.contracts.reads import MAX_READS, MAX_REQUEST_BYTES
 from matchengine.replication.contracts.scheduler import Timer
-
-R = TypeVar("R")
 
 
 class QueuedRead(NamedTuple):
@@ -24,7 +22,7 @@ class QueuedRead(NamedTuple):
     timeout_s: float
 
 
-class ReadQueue(Generic[R]):
+class ReadQueue[R]:
     """``later(delay_s, action)`` starts a timer; a read whose deadline passes gets the result ``timed_out``."""
 
     def __init__(self, later: Callable[[float, Callable[[], None]], Timer], timed_out: R) -> None:
