@@ -108,14 +108,14 @@ def parameters(function: Function, module: str) -> list[str]:
     arguments = function.args
     positional = [*arguments.posonlyargs, *arguments.args]
     required = [None] * (len(positional) - len(arguments.defaults))
-    found = list(map(parameter, positional, [*required, *arguments.defaults]))
+    found = list(map(parameter, positional, [*required, *arguments.defaults], strict=True))
     if arguments.posonlyargs:
         found.insert(len(arguments.posonlyargs), "/")
     if arguments.vararg:
         found.append(f"*{code(arguments.vararg)}")
     elif arguments.kwonlyargs:
         found.append("*")
-    found += map(parameter, arguments.kwonlyargs, arguments.kw_defaults)
+    found += map(parameter, arguments.kwonlyargs, arguments.kw_defaults, strict=True)
     if arguments.kwarg:
         found.append(f"**{code(arguments.kwarg)}")
     return [each for each in found if each not in ("self", "cls")]

@@ -104,7 +104,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     report = yield
     if report.when == "teardown" and item.path.parent.name not in collect_ignore:
-        cost = Cost(*map(operator.sub, spent(), item.stash[STARTED]))
+        cost = Cost(*map(operator.sub, spent(), item.stash[STARTED], strict=True))
         report.broken_rule = broken_rule(tier_of(marks_of(item)), cost)
         report.times_row = f"{cost.elapsed_s:.2f}\t{cost.cpu_s:.2f}\t{item.nodeid}\n"
     return failed_if_skipped(item.config, report)

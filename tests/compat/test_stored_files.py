@@ -22,7 +22,7 @@ def as_known_to(old, new):
     if isinstance(old, dict) and isinstance(new, dict):
         return {key: as_known_to(old[key], value) for key, value in new.items() if key in old}
     if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        return list(map(as_known_to, old, new))
+        return list(map(as_known_to, old, new, strict=True))
     return new
 
 

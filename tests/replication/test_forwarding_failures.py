@@ -160,7 +160,9 @@ def forward(monkeypatch):
             return await forwarder.execute(pb.ExecuteRequest(command=command, request_id=command if has_id else None))
 
         commands = [b"%d" % number for number in range(len(starts_s))]
-        outcomes = await loop.runs(asyncio.gather(*map(execute, commands, starts_s), return_exceptions=True))
+        outcomes = await loop.runs(
+            asyncio.gather(*map(execute, commands, starts_s, strict=True), return_exceptions=True)
+        )
         await loop.passes(1)  # calls that are still on their way
         return [(each, outcome, cluster.executions[each]) for each, outcome in zip(commands, outcomes, strict=True)]
 

@@ -325,7 +325,9 @@ def _different_values(cells: list[Any]) -> tuple[Array, Array]:
     if are_comparable and not are_numbers:
         with suppress(TypeError):
             rows_by_value: dict[Any, int] = {}
-            first_rows = np.fromiter(map(rows_by_value.setdefault, cells, range(len(cells))), np.intp, len(cells))
+            first_rows = np.fromiter(
+                map(rows_by_value.setdefault, cells, range(len(cells)), strict=True), np.intp, len(cells)
+            )
             places = np.cumsum(first_rows == np.arange(len(cells))) - 1
             return _objects([*rows_by_value]), places[first_rows]
     return _objects(cells), np.arange(len(cells))

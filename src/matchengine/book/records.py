@@ -149,7 +149,7 @@ class Depth[Value: AnyValue = Decimal](NamedTuple):
             price = _text(level.price)
             rows.append((quantity, price, "") if level.side == BUY else ("", price, quantity))
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        return "\n".join("  ".join(map(str.rjust, row, widths)).rstrip() for row in rows)
+        return "\n".join("  ".join(map(str.rjust, row, widths, strict=True)).rstrip() for row in rows)
 
 
 class Uncrossing[Value: AnyValue = Decimal](msgspec.Struct, frozen=True):

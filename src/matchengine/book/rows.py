@@ -250,7 +250,7 @@ def _texts(table: Table, commands: Array) -> Array | None:
     has_text = commands["cl_ord_id"] >= FIRST_TEXT
     is_new = commands["type"] == CommandType.NEW.value
     for name, is_used in (("cl_ord_id", has_text & is_new), ("new_cl_ord_id", has_text & ~is_new)):
-        records = map(pack_text, commands["account"][is_used].tolist(), table[name].cells()[is_used])
+        records = map(pack_text, commands["account"][is_used].tolist(), table[name].cells()[is_used], strict=True)
         texts[is_used] = np.fromiter(records, object)
     return texts
 

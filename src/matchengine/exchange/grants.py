@@ -223,7 +223,7 @@ class Grants:
         """Whether each command's account is granted to its trader.  Only uncached pairs are checked one by one."""
         whole_records = min(sum(counts), (len(orders) - BATCH_HEADER_BYTES) // COMMAND_BYTES)
         records = orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + whole_records * COMMAND_BYTES]
-        trader_of_each = chain.from_iterable(map(repeat, traders, counts))
+        trader_of_each = chain.from_iterable(map(repeat, traders, counts, strict=True))
         pairs = compress(zip(trader_of_each, record_accounts(records), strict=False), are_commands(records))
         new_pairs = set(pairs) - self._confirmed
         if any(trader and not self.covers(trader, account, account) for trader, account in new_pairs):

@@ -160,7 +160,7 @@ class TableReader:
                 for place in [place for place in unknown if cells[place].strip()] if unknown else ():
                     (judge or leave_out)(unknown.pop(place), cells[place], self.path)
                 cells.append("")  # for the columns that the header lacks
-                yield tuple(map(getitem, parsed, pick(cells)))
+                yield tuple(map(getitem, parsed, pick(cells), strict=False))
         except (ValueError, csv.Error) as error:
             raise self.error(str(error)) from None
 

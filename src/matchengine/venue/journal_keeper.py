@@ -295,7 +295,7 @@ def _contradicts(mark: _Mark, state: _Mark) -> bool:
         return not _is_same(mark, state)
     earlier, later = (mark, state) if mark.entry < state.entry else (state, mark)
     if later.may_time_fall:  # the numbers of accepted orders and of trades never do
-        return any(map(gt, earlier.totals[1:], later.totals[1:]))
+        return any(map(gt, earlier.totals[1:], later.totals[1:], strict=False))
     return earlier.time > later.time
 
 

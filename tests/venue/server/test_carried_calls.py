@@ -288,7 +288,7 @@ async def test_no_batch_overtakes_a_call_that_waits_for_a_leader(venue):
             session = at.client.session
             session.driver.moved_from(session.leader, "")
             calls = (at.client.deposit(1, "USD", "1"), at.client.apply(batch), at.client.deposit(2, "USD", "1"))
-            await asyncio.gather(*map(note, "abc", calls))
+            await asyncio.gather(*map(note, "abc", calls, strict=True))
         assert "".join(ended) == "abcabc"
 
 

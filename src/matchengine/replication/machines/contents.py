@@ -70,7 +70,7 @@ class _Visit(NamedTuple):
         if len(parts) != len(self.parts) or not {self.kind}.issuperset(map(type, self.group)):
             return False
         # A length is a new object each time, unless it is small.
-        replaced = compress(count(), map(is_not, parts, self.parts))
+        replaced = compress(count(), map(is_not, parts, self.parts, strict=True))
         return all(_are_equal_integers(parts[place], self.parts[place]) for place in replaced)
 
 
@@ -124,7 +124,7 @@ def contents_of(value: object) -> Contents:
                 columns.append(group)
             elif is_data(group[0]):
                 unseen = {id(each): each for each in group if id(each) not in numbers}
-                columns.append(list(map(numbers.setdefault, map(id, group), counter)))
+                columns.append(list(map(numbers.setdefault, map(id, group), counter, strict=False)))
                 if _may_be_lazy(kind):
                     lazy_tables += unseen.values()
                 visit = _Visit(kind, list(unseen.values()), [], _keys_in(kind, unseen.values()))

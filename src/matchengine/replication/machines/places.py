@@ -142,7 +142,7 @@ def edited(value: Any, edits: Iterable[tuple[Path, Edit]], rebuild: Rebuild, dep
         elif new_part is not part:
             attributes[name] = new_part
 
-    has_same_items = all(map(is_, items, before))
+    has_same_items = all(map(is_, items, before, strict=True))
     if has_same_items and not attributes:
         return value
     return rebuild(value, None if has_same_items else items, attributes)

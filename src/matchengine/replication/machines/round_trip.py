@@ -82,7 +82,7 @@ class _Column(NamedTuple):
 
     def without_identical(self) -> _Column:
         """An object that is on both sides, such as a function or a logger, belongs to the program."""
-        return self.only(map(is_not, self.values, self.restored))
+        return self.only(map(is_not, self.values, self.restored, strict=True))
 
     def change_at(self, row: int, shared_with: Path | None = None) -> Change:
         return Change(self.path_of(row), self.values[row], self.restored[row], self.field, shared_with)
@@ -224,7 +224,7 @@ class _Comparison:
         if len(kinds) == 1 and kinds == set(map(type, column.restored)):
             self._compare_instances(kinds.pop(), column)
             return
-        column = self._where_same(column, map(is_, map(type, column.values), map(type, column.restored)))
+        column = self._where_same(column, map(is_, map(type, column.values), map(type, column.restored), strict=True))
         # In the order of the rows, so that every node writes the same snapshot.
         kinds_in_order = dict.fromkeys(map(type, column.values))
         for kind in kinds_in_order:
@@ -237,11 +237,11 @@ class _Comparison:
         if not is_value(kind):
             self._compare_objects(kind, column)
         elif not _are_surely_same(kind, column.values, column.restored):
-            self._where_same(column, map(eq, map(_essence, column.values), map(_essence, column.restored)))
+            self._where_same(column, map(eq, map(_essence, column.values), map(_essence, column.restored), strict=True))
 
     def _compare_objects(self, kind: Any, column: _Column) -> None:
         if issubclass(kind, type | ModuleType):
-            self._where_same(column, map(is_, column.values, column.restored))
+            self._where_same(column, map(is_, column.values, column.restored, strict=True))
             return
         is_container = issubclass(kind, CONTAINERS)
         is_data = is_container or is_record(kind)
@@ -252,13 +252,13 @@ class _Comparison:
         if not column.values:
             return
         if is_container:
-            column = self._where_same(column, map(eq, map(len, column.values), map(len, column.restored)))
+            column = self._where_same(column, map(eq, map(len, column.values), map(len, column.restored), strict=True))
             self._open_items(kind, column)
         self._open += self._attribute_columns(kind, column)
         if not is_listed(kind):
             self._unlisted.append(column)
         elif kind is object or issubclass(kind, bytearray):
-            self._where_same(column, map(eq, column.values, column.restored))
+            self._where_same(column, map(eq, column.values, column.restored, strict=True))
 
     def _counts_by_value(self, kind: Any) -> bool:
         return self._is_in_derived and not is_edited_in_place(kind)
@@ -349,8 +349,10 @@ class _Comparison:
     def _with_same_sharing(self, column: _Column) -> _Column:
         """The rows whose objects are met for the first time, on both sides.  Notes where the sides share otherwise."""
         numbers = list(self._places.add(column))
-        firsts = list(map(self._first_places.setdefault, map(id, column.values), numbers))
-        restored_firsts = list(map(self._first_restored_places.setdefault, map(id, column.restored), numbers))
+        firsts = list(map(self._first_places.setdefault, map(id, column.values), numbers, strict=True))
+        restored_firsts = list(
+            map(self._first_restored_places.setdefault, map(id, column.restored), numbers, strict=True)
+        )
         if firsts == restored_firsts == numbers:
             return column
         are_new = []

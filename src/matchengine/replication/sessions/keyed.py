@@ -201,7 +201,7 @@ class FirstAnswers:
 
     def names_in_use(self, table: RequestTable) -> list[bytes]:
         """The keys of a table, each replaced by its second name if an answer is kept under that name."""
-        seconds = list(map(second_name, table.keys, table.owners))
+        seconds = list(map(second_name, table.keys, table.owners, strict=True))
         if self._by_name.keys().isdisjoint(seconds):
             return table.keys
         return [second if second in self._by_name else name for name, second in zip(table.keys, seconds, strict=True)]

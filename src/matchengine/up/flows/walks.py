@@ -120,8 +120,8 @@ def _swing(chance: random.Random, start: float) -> Iterator[float]:
 def _walk_along(legs: Sequence[Leg]) -> Walk:
     leg_lows, leg_highs, leg_ends = zip(*map(_EXTENT, legs), strict=True)
     starts = list(accumulate(leg_ends, initial=0.0))
-    lows = list(map(add, starts, leg_lows))
-    highs = list(map(add, starts, leg_highs))
+    lows = list(map(add, starts, leg_lows, strict=False))
+    highs = list(map(add, starts, leg_highs, strict=False))
     low = min(lows)
     high = max(highs)
     return Walk(legs, low, high, starts[-1], lows.index(low) < highs.index(high))

@@ -70,7 +70,7 @@ async def markets(desk: Desk, call: Call) -> dict[str, Any]:
     return {
         "hasRanking": bool(desk.server.settings.ranking),
         "markets": [_market_row(status, desk.server.settings.quote) for status in of_markets],
-        "contracts": [*map(_contract_row, of_contracts, contracts)],
+        "contracts": [*map(_contract_row, of_contracts, contracts, strict=True)],
         "time": desk.server.clock.now_ms(),
     }
 

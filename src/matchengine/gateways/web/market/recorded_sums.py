@@ -44,7 +44,7 @@ class CandleSums(NamedTuple):
 
     def plus(self, other: CandleSums) -> CandleSums:
         """The sums of both."""
-        return CandleSums(*map(add, self, other))
+        return CandleSums(*map(add, self, other, strict=True))
 
     def pack(self) -> bytes:
         """As bytes, which take a third of the memory."""
@@ -159,7 +159,7 @@ def _shown_in(file: BinaryIO, start_ms: int, end_ms: int) -> _Shown | None:
     last = last_before(end_ms)
     if last == before or before.end_ms > start_ms or last.end_ms > end_ms:
         return None
-    sums = CandleSums(*map(sub, last.sums, before.sums))
+    sums = CandleSums(*map(sub, last.sums, before.sums, strict=True))
     return _Shown(
         volume=sum_text(sums.volume),
         notional=sum_text(sums.notional),
