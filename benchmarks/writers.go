@@ -69,13 +69,11 @@ func main() {
 func together(clients int, work func(client int) error) {
 	var group sync.WaitGroup
 	for client := range clients {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			if err := work(client); err != nil {
 				log.Fatalf("writers: client %d: %v", client, err)
 			}
-		}()
+		})
 	}
 	group.Wait()
 }

@@ -26,7 +26,7 @@ func main() {
 	position := flag.Uint64("after", 0, "the log index after which to start")
 	flag.Parse()
 	for {
-		for _, address := range strings.Split(*addresses, ",") {
+		for address := range strings.SplitSeq(*addresses, ",") {
 			err := follow(address, position)
 			if status.Code(err) == codes.PermissionDenied {
 				log.Fatal(err)

@@ -121,9 +121,7 @@ func (h *hammer) addAll(prefix string, workers, count int, journal *os.File, sto
 	answers := make([][]answer, workers)
 	var group sync.WaitGroup
 	for worker := range workers {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			for number := range numbers {
 				word := fmt.Sprintf("%s%d", prefix, number)
 				added, err := h.add(word)
@@ -135,7 +133,7 @@ func (h *hammer) addAll(prefix string, workers, count int, journal *os.File, sto
 				answers[worker] = append(answers[worker], added)
 				time.Sleep(h.pause)
 			}
-		}()
+		})
 	}
 	var err error
 	for number, stopped := 0, false; !stopped && err == nil && (count == 0 || number < count); number++ {

@@ -28,7 +28,7 @@ func TestAHalfThatFailsEnds(t *testing.T) {
 		b.fail(errors.New("it broke"))
 	}
 	for _, hindrance := range []string{"a lock that is kept", "a write that does not end", "a reader that is gone"} {
-		bound, cancel := context.WithTimeout(context.Background(), time.Minute)
+		bound, cancel := context.WithTimeout(t.Context(), time.Minute)
 		again := exec.CommandContext(bound, os.Args[0], "-test.run", t.Name())
 		again.Env = append(os.Environ(), endless+"="+hindrance)
 		said, _ := again.CombinedOutput()

@@ -79,5 +79,5 @@ func (c *candidacy) enter(term uint64) {
 
 // followNobody sends an empty append without a sender.  Raft has no other way to set its term, or to clear its leader.
 func (c *candidacy) followNobody(term uint64) {
-	c.call(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term})
+	c.call(&raft.AppendEntriesRequest{ProtocolVersion: raft.ProtocolVersionMax, Term: term})
 }

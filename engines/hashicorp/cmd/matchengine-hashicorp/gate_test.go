@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -331,7 +330,7 @@ func TestALoneFounderRefusesAndReportsItsOldCluster(t *testing.T) {
 	conn, err := grpc.NewClient(string(f.address), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	f.must(err)
 	defer conn.Close()
-	ctx := metadata.AppendToOutgoingContext(context.Background(), clusterKey, "old")
+	ctx := metadata.AppendToOutgoingContext(t.Context(), clusterKey, "old")
 	request := &pb.RequestVoteRequest{RpcHeader: &pb.RPCHeader{Id: []byte("c"), Addr: []byte("c")}, Term: 5}
 	_, err = pb.NewRaftTransportClient(conn).RequestVote(ctx, request)
 	if err == nil || f.offer("1") || f.heartbeat() == nil || f.node.raft.CurrentTerm() != 1 {

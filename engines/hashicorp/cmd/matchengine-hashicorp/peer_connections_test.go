@@ -42,7 +42,7 @@ func TestAConnectionToAPeerEndsWithItAndComesBackWithIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer peer.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
 	for state := peer.GetState(); state != connectivity.Ready; state = peer.GetState() {
 		peer.Connect()

@@ -65,7 +65,7 @@ func TestANameIsLookedUpAgainWhenTheWrongMemberAnswers(t *testing.T) {
 			peers := transport.New("a.test:1", append(check.dialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 			defer peers.Close()
 			send := func() error {
-				request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("a")}}
+				request := &raft.AppendEntriesRequest{ID: []byte("a")}
 				return peers.Transport().AppendEntries("c", "c.test:1", request, &raft.AppendEntriesResponse{})
 			}
 
@@ -95,7 +95,7 @@ func TestCallsThatReachNobodyDoNotEndANewConnection(t *testing.T) {
 	failAtOnce := func(context.Context, string, any, any, *grpc.ClientConn, ...grpc.CallOption) error {
 		return status.Error(codes.Unavailable, "the last attempt to connect has failed")
 	}
-	_ = check.call(context.Background(), "", nil, nil, peer, failAtOnce)
+	_ = check.call(t.Context(), "", nil, nil, peer, failAtOnce)
 	if !check.links[peer.Target()].failingSince.IsZero() {
 		t.Error("the connection counts as failing")
 	}

@@ -20,7 +20,7 @@ func TestACallWaitsForTheServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.services.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	p.services.Connect()
 	for state := p.services.GetState(); state != connectivity.TransientFailure; state = p.services.GetState() {

@@ -41,7 +41,7 @@ func connectPeer(t *testing.T, serve func(raft.RPC)) pb.RaftTransportClient {
 
 func TestAMalformedRequestOfAPeerIsRefused(t *testing.T) {
 	peer := connectPeer(t, func(request raft.RPC) { t.Errorf("Raft would get %v", request.Command) })
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	header := &pb.RPCHeader{ProtocolVersion: 3}
 	entries := func(entries ...*pb.Log) *pb.AppendEntriesRequest {
@@ -89,7 +89,7 @@ func TestOnlyTheFirstMessageOfASnapshotHasAHeader(t *testing.T) {
 		got <- string(data)
 		request.Respond(&raft.InstallSnapshotResponse{Success: err == nil}, nil)
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	snapshot, err := peer.InstallSnapshot(ctx)
 	if err != nil {

@@ -76,10 +76,7 @@ func TestAVoteIsOneRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		store := &stableStore{StableStore: &crashing{disk, writes}, stop: func(err error) { t.Error(err) }}
-		votes := map[uint64]string{0: ""}
-		for term, candidate := range map[uint64]string{3: "a", 7: "b"} {
-			votes[term] = candidate
-		}
+		votes := map[uint64]string{0: "", 3: "a", 7: "b"}
 		for _, term := range []uint64{3, 7} {
 			_ = store.SetUint64([]byte("CurrentTerm"), term)
 			_ = store.SetUint64([]byte(voteTerm), term)
@@ -194,7 +191,7 @@ func TestTheMedianIsThatOfTheLastSeconds(t *testing.T) {
 	var syncs durations
 	now := time.Unix(0, 0)
 	record := func(count int, gap, took time.Duration) {
-		for i := 0; i < count; i++ {
+		for range count {
 			now = now.Add(gap + took)
 			syncs.record(span{now, took})
 		}

@@ -49,8 +49,7 @@ func (s *session) run(batches [][]byte, answered func(sequence int, answer []byt
 	s.progress = time.Now()
 	for {
 		err := s.converse(batches, answered)
-		var end final
-		if err == nil || errors.As(err, &end) {
+		if _, isFinal := errors.AsType[final](err); err == nil || isFinal {
 			return err
 		}
 		if time.Since(s.progress) > timeout {
@@ -95,8 +94,7 @@ func (s *session) nextAddress() string {
 // judge notes the leader that an error names, and marks errors that are final.
 func (s *session) judge(err error) error {
 	s.leader = ""
-	var refused *refusal
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*refusal](err); ok {
 		s.leader = refused.leader
 		if refused.code == codeInvalid || refused.code == codeRefused {
 			return final{err}

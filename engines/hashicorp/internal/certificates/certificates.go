@@ -177,11 +177,11 @@ func read(path string) (files, error) {
 
 // stamp changes with any of the files.
 func stamp(path string) string {
-	found := ""
+	var found strings.Builder
 	for _, name := range []string{authorities, certificate, key} {
 		if status, err := os.Stat(filepath.Join(path, name)); err == nil {
-			found += fmt.Sprintln(status.ModTime().UnixNano(), status.Size())
+			fmt.Fprintln(&found, status.ModTime().UnixNano(), status.Size())
 		}
 	}
-	return found
+	return found.String()
 }
