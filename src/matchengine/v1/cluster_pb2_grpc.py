@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import cluster_pb2 as matchengine_dot_v1_dot_cluster__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/cluster_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/cluster_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class PeerStub(object):
+class PeerStub:
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -57,7 +52,7 @@ class PeerStub(object):
                 _registered_method=True)
 
 
-class PeerServicer(object):
+class PeerServicer:
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -108,7 +103,7 @@ def add_PeerServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Peer(object):
+class Peer:
     """Calls between matchengine nodes in addition to the Raft transport.
     """
 
@@ -194,7 +189,7 @@ class Peer(object):
             _registered_method=True)
 
 
-class QuiescenceStub(object):
+class QuiescenceStub:
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -211,7 +206,7 @@ class QuiescenceStub(object):
                 _registered_method=True)
 
 
-class QuiescenceServicer(object):
+class QuiescenceServicer:
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -238,7 +233,7 @@ def add_QuiescenceServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Quiescence(object):
+class Quiescence:
     """Leaders of older versions ask for fewer heartbeats while a cluster has no traffic.
     """
 
@@ -270,7 +265,7 @@ class Quiescence(object):
             _registered_method=True)
 
 
-class ClusterStub(object):
+class ClusterStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -301,7 +296,7 @@ class ClusterStub(object):
                 _registered_method=True)
 
 
-class ClusterServicer(object):
+class ClusterServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Status(self, request, context):
@@ -364,7 +359,7 @@ def add_ClusterServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Cluster(object):
+class Cluster:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

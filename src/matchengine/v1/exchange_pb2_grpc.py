@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import exchange_pb2 as matchengine_dot_v1_dot_exchange__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/exchange_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/exchange_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class OrderEntryStub(object):
+class OrderEntryStub:
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -138,7 +133,7 @@ class OrderEntryStub(object):
                 _registered_method=True)
 
 
-class OrderEntryServicer(object):
+class OrderEntryServicer:
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -386,7 +381,7 @@ def add_OrderEntryServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class OrderEntry(object):
+class OrderEntry:
     """Orders. Sessions come from the Sessions service; status codes are those of the Machine service.
     Business rejects are reports, never status codes.
     """
@@ -905,7 +900,7 @@ class OrderEntry(object):
             _registered_method=True)
 
 
-class MarketDataStub(object):
+class MarketDataStub:
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -987,7 +982,7 @@ class MarketDataStub(object):
                 _registered_method=True)
 
 
-class MarketDataServicer(object):
+class MarketDataServicer:
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -1166,7 +1161,7 @@ def add_MarketDataServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class MarketData(object):
+class MarketData:
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
     """
 
@@ -1549,7 +1544,7 @@ class MarketData(object):
             _registered_method=True)
 
 
-class FeedsStub(object):
+class FeedsStub:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
@@ -1604,7 +1599,7 @@ class FeedsStub(object):
                 _registered_method=True)
 
 
-class FeedsServicer(object):
+class FeedsServicer:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
@@ -1721,7 +1716,7 @@ def add_FeedsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Feeds(object):
+class Feeds:
     """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
     which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
     last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without

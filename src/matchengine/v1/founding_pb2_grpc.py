@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import founding_pb2 as matchengine_dot_v1_dot_founding__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/founding_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/founding_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class FoundingStub(object):
+class FoundingStub:
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """
@@ -53,7 +48,7 @@ class FoundingStub(object):
                 _registered_method=True)
 
 
-class FoundingServicer(object):
+class FoundingServicer:
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """
@@ -93,7 +88,7 @@ def add_FoundingServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Founding(object):
+class Founding:
     """The only service of a node that was started with `--join` on an empty directory, until there is a cluster to join.
     Both methods need the role admin.
     """

@@ -6,10 +6,8 @@ import warnings
 from matchengine.v1 import exchange_pb2 as matchengine_dot_v1_dot_exchange__pb2
 from matchengine.v1 import futures_pb2 as matchengine_dot_v1_dot_futures__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -19,19 +17,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/futures_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/futures_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class FuturesStub(object):
+class FuturesStub:
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
@@ -79,7 +74,7 @@ class FuturesStub(object):
                 _registered_method=True)
 
 
-class FuturesServicer(object):
+class FuturesServicer:
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
@@ -179,7 +174,7 @@ def add_FuturesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Futures(object):
+class Futures:
     """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
     OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
     """

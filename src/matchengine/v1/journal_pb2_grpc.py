@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import journal_pb2 as matchengine_dot_v1_dot_journal__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/journal_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/journal_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class JournalStub(object):
+class JournalStub:
     """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
     all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
     epoch.
@@ -102,7 +97,7 @@ class JournalStub(object):
                 _registered_method=True)
 
 
-class JournalServicer(object):
+class JournalServicer:
     """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
     all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
     epoch.
@@ -255,7 +250,7 @@ def add_JournalServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Journal(object):
+class Journal:
     """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
     all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
     epoch.

@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import machine_pb2 as matchengine_dot_v1_dot_machine__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/machine_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/machine_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class SessionsStub(object):
+class SessionsStub:
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -62,7 +57,7 @@ class SessionsStub(object):
                 _registered_method=True)
 
 
-class SessionsServicer(object):
+class SessionsServicer:
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -124,7 +119,7 @@ def add_SessionsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Sessions(object):
+class Sessions:
     """Sessions make a command take effect exactly once, also after retries (thesis, section 6.3).
     """
 
@@ -237,7 +232,7 @@ class Sessions(object):
             _registered_method=True)
 
 
-class MachineStub(object):
+class MachineStub:
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:
@@ -305,7 +300,7 @@ class MachineStub(object):
                 _registered_method=True)
 
 
-class MachineServicer(object):
+class MachineServicer:
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:
@@ -422,7 +417,7 @@ def add_MachineServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Machine(object):
+class Machine:
     """Commands and queries of the replicated state machine, as opaque bytes.
 
     gRPC status codes are about transport only:

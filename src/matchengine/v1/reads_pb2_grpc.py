@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import reads_pb2 as matchengine_dot_v1_dot_reads__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/reads_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/reads_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class ReadsStub(object):
+class ReadsStub:
     """Carries calls of the unary methods that read the state machine: those of MarketData, Machine.Query, Feeds.Executions and
     Parties, the queries of Journal, and TradingTime.Calendars and ExchangeTime. The reads of one message share one
     confirmation by the leader.
@@ -54,7 +49,7 @@ class ReadsStub(object):
                 _registered_method=True)
 
 
-class ReadsServicer(object):
+class ReadsServicer:
     """Carries calls of the unary methods that read the state machine: those of MarketData, Machine.Query, Feeds.Executions and
     Parties, the queries of Journal, and TradingTime.Calendars and ExchangeTime. The reads of one message share one
     confirmation by the leader.
@@ -89,7 +84,7 @@ def add_ReadsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Reads(object):
+class Reads:
     """Carries calls of the unary methods that read the state machine: those of MarketData, Machine.Query, Feeds.Executions and
     Parties, the queries of Journal, and TradingTime.Calendars and ExchangeTime. The reads of one message share one
     confirmation by the leader.

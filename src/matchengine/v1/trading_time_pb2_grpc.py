@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.v1 import trading_time_pb2 as matchengine_dot_v1_dot_trading__time__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/v1/trading_time_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/v1/trading_time_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class TradingTimeStub(object):
+class TradingTimeStub:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
     the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
     7. Each of them can be repeated without effect.
@@ -74,7 +69,7 @@ class TradingTimeStub(object):
                 _registered_method=True)
 
 
-class TradingTimeServicer(object):
+class TradingTimeServicer:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
     the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
     7. Each of them can be repeated without effect.
@@ -162,7 +157,7 @@ def add_TradingTimeServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class TradingTime(object):
+class TradingTime:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
     the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
     7. Each of them can be repeated without effect.

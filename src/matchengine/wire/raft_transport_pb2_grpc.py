@@ -5,10 +5,8 @@ import warnings
 
 from matchengine.wire import raft_transport_pb2 as matchengine_dot_wire_dot_raft__transport__pb2
 
-GRPC_GENERATED_VERSION = '1.65.5'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
-EXPECTED_ERROR_RELEASE = '1.66.0'
-SCHEDULED_RELEASE_DATE = 'August 6, 2024'
 _version_not_supported = False
 
 try:
@@ -18,19 +16,16 @@ except ImportError:
     _version_not_supported = True
 
 if _version_not_supported:
-    warnings.warn(
+    raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in matchengine/wire/raft_transport_pb2_grpc.py depends on'
+        + ' but the generated code in matchengine/wire/raft_transport_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
-        + f' This warning will become an error in {EXPECTED_ERROR_RELEASE},'
-        + f' scheduled for release on {SCHEDULED_RELEASE_DATE}.',
-        RuntimeWarning
     )
 
 
-class RaftTransportStub(object):
+class RaftTransportStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -71,7 +66,7 @@ class RaftTransportStub(object):
                 _registered_method=True)
 
 
-class RaftTransportServicer(object):
+class RaftTransportServicer:
     """Missing associated documentation comment in .proto file."""
 
     def AppendEntriesPipeline(self, request_iterator, context):
@@ -152,7 +147,7 @@ def add_RaftTransportServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class RaftTransport(object):
+class RaftTransport:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
