@@ -1,13 +1,13 @@
 """Ctrl-C at any moment of any call leaves a compiled book sound."""
 
-import _thread
 import copy
 import pickle
-import signal
+from functools import partial
 from itertools import count
 
 import pytest
 
+from interrupts import is_interrupted
 from matchengine import BUY, SELL, OrderBook
 from matchengine.exchange.matching_engine import IS_COMPILED
 
@@ -67,31 +67,6 @@ def busy_book(reports):
     return book
 
 
-def is_interrupted(call, book, moment):
-    """Make a call, with Ctrl-C at the ``moment``-th point at which Python handles signals, if there are so many."""
-    moments = count()
-    is_calling = True
-
-    def on_signal(number, _frame):
-        if not is_calling:
-            return
-        if next(moments) == moment:
-            raise KeyboardInterrupt
-        # After an ordinary call, Python would handle the new signal here, and not at the next point in the book.
-        (_,) = map(_thread.interrupt_main, [number])
-
-    previous = signal.signal(signal.SIGINT, on_signal)
-    try:
-        _thread.interrupt_main()
-        call(book)
-    except KeyboardInterrupt:
-        return True
-    finally:
-        is_calling = False
-        signal.signal(signal.SIGINT, previous)
-    return False
-
-
 def state_of(book):
     """Everything that an interrupt could leave half changed.  A lock that is still held makes the test time out."""
     core = core_of(book)
@@ -120,7 +95,7 @@ def interrupt_at_each_moment(call, reports):
     checked = set()
     for moment in count():
         book = original.copy()
-        if not is_interrupted(call, book, moment):
+        if not is_interrupted(partial(call, book), moment):
             break
         if (state := state_of(book)) not in checked:
             checked.add(state)

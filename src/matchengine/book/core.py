@@ -29,6 +29,7 @@ from matchengine.exchange.layout import KIND_ORDERS, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.types import MAX_INT64, OrdType
+from matchengine.util.locks import SafeLock
 
 
 class Core[Value: AnyValue]:
@@ -40,7 +41,7 @@ class Core[Value: AnyValue]:
         last_unnamed: int,
         *,
         floats: bool,
-        new_lock: Callable[[], AbstractContextManager[Any, None]] = threading.Lock,
+        new_bare_lock: Callable[[], AbstractContextManager[Any, None]] = threading.Lock,
     ) -> None:
         (instrument,) = engine.instruments
         self.engine = engine
@@ -56,7 +57,9 @@ class Core[Value: AnyValue]:
         self.quantity_values: dict[int, Value] = self.decoder.quantities
         self.reporter: Reporter | None = None
         self.time = engine.time
-        self.lock = new_lock()
+        #: For compiled code, which handles no signal between taking a lock and its ``try``.
+        self.bare_lock = new_bare_lock()
+        self.lock = SafeLock(self.bare_lock)
 
     def copy(self) -> Self:
         """An independent copy in the same state."""

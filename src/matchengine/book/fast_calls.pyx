@@ -80,7 +80,7 @@ cdef inline object _place(CompiledCore core, uint8_t ord_type, const Arguments* 
     _begin(&request, NEW)
     if not core.requests.fill_new(&request, ord_type, given):
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         if not _look_up_partner(&core.kernel.state, &request, argument(given, ARG_PARTNER)):
             return NotImplemented
@@ -89,7 +89,7 @@ cdef inline object _place(CompiledCore core, uint8_t ord_type, const Arguments* 
             request.command.cl_ord_id = core.last_unnamed
         return core.send(&request, argument(given, ARG_CL_ORD_ID))
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef inline bint _look_up_partner(const State* state, Request* request, partner) except -1:
@@ -139,7 +139,7 @@ cdef object _amend(CompiledCore core, Request* request, const Arguments* given):
     cdef const Order* row
     if not fill_target(&target, given):
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         row = _row_of(state, &target)
         if row == NULL:
@@ -151,7 +151,7 @@ cdef object _amend(CompiledCore core, Request* request, const Arguments* given):
         _fetch_neighbours(state, row, request.command.account)
         return core.send(request, argument(given, ARG_NEW_CL_ORD_ID))
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef inline const Order* _row_of(const State* state, const Target* target) noexcept:
@@ -186,12 +186,12 @@ cdef object _cancel_all(CompiledCore core, const Arguments* given):
     _begin(&request, CANCEL_ALL)
     request.command.side = side
     request.command.account = account
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         core.kernel.run(&request.command, 1, core.time, &reports)
         return core.read_trades(reports, core.time, 0)
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 # --- time and reports ------------------------------------------------------------------------
@@ -199,7 +199,7 @@ cdef object _cancel_all(CompiledCore core, const Arguments* given):
 cdef object _advance_to(CompiledCore core, const Arguments* given):
     cdef int64_t goal = time_of(argument(given, ARG_TIME))
     cdef bint may_have_idle_days
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         may_have_idle_days = goal - core.time >= IDLE_NS and 0 < next_end(&core.kernel.state) <= goal
         # UNCLEAR is before any time.
@@ -207,26 +207,26 @@ cdef object _advance_to(CompiledCore core, const Arguments* given):
             return NotImplemented
         return core.advance(goal)
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef object _take_reports(CompiledCore core, const Arguments* given):
     if core.reporter is None:
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         reports = core.reporter.untaken
         core.reporter.untaken = []
         return reports
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 # --- the state of the market -----------------------------------------------------------------
 
 cdef inline const Instrument* _instrument(CompiledCore core) except NULL:
     """The book's instrument between two calls.  Read it before any Python code runs."""
-    core.lock.wait_until_free()
+    core.bare_lock.wait_until_free()
     return instrument_at(&core.kernel.state, INSTRUMENT)
 
 
@@ -274,19 +274,19 @@ cdef object _depth(CompiledCore core, const Arguments* given):
     cdef int64_t most = whole_of(argument(given, ARG_LEVELS)) if is_given(given, ARG_LEVELS) else INT64_MAX
     if most < 1:
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         return core.reader.depth(INSTRUMENT, most)
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef object _uncrossing(CompiledCore core, const Arguments* given):
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         ticks, lots, surplus, side = views.auction_result(&core.kernel.state, INSTRUMENT)
     finally:
-        core.lock.release()
+        core.bare_lock.release()
     if not lots:
         return None
     quantities = core.reader.quantities.plain
@@ -294,7 +294,7 @@ cdef object _uncrossing(CompiledCore core, const Arguments* given):
 
 
 cdef object _len(CompiledCore core, const Arguments* given):
-    core.lock.wait_until_free()
+    core.bare_lock.wait_until_free()
     return core.kernel.state.pools.orders.count
 
 
@@ -305,14 +305,14 @@ cdef object _order(CompiledCore core, const Arguments* given):
     cdef const Order* row
     if not fill_target(&target, given):
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         row = _row_of(&core.kernel.state, &target)
         if row == NULL:
             return NotImplemented
         return core.reader.open_order(row) if row.order_id else None
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef object _ahead(CompiledCore core, const Arguments* given):
@@ -321,7 +321,7 @@ cdef object _ahead(CompiledCore core, const Arguments* given):
     cdef const Order* row
     if not fill_target(&target, given):
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         row = _row_of(state, &target)
         if row == NULL:
@@ -330,7 +330,7 @@ cdef object _ahead(CompiledCore core, const Arguments* given):
             return None
         return core.reader.quantities.of_sum(_shown_ahead(state, row))
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef inline uint128_t _shown_ahead(const State* state, const Order* row) noexcept:
@@ -347,22 +347,22 @@ cdef object _orders_at(CompiledCore core, const Arguments* given):
     cdef int64_t ticks = core.requests.ticks.of(argument(given, ARG_PRICE))
     if UNCLEAR in (side, ticks):
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         return _orders_with(core, views.order_ids_at(&core.kernel.state, INSTRUMENT, side, ticks))
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef object _open_orders(CompiledCore core, const Arguments* given):
     cdef int64_t account = account_in(given)
     if account == UNCLEAR:
         return NotImplemented
-    core.lock.acquire()
+    core.bare_lock.acquire()
     try:
         return _orders_with(core, sorted(views.order_ids(&core.kernel.state, account)))
     finally:
-        core.lock.release()
+        core.bare_lock.release()
 
 
 cdef list _orders_with(CompiledCore core, list order_ids):

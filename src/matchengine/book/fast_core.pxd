@@ -10,7 +10,7 @@ from matchengine.exchange.kernel.kernel cimport Kernel, Reports
 cdef class CompiledCore:
     # Shared with ``Core``.
     cdef public object engine, reporter
-    cdef public Lock lock
+    cdef public Lock bare_lock
     cdef public int64_t time
     cdef public uint64_t last_unnamed
 

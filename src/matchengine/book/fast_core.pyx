@@ -28,7 +28,7 @@ cdef class CompiledCore:
     """The compiled half of :class:`FastCore`."""
 
     def __init__(self, engine, last_unnamed, *, floats):
-        Core.__init__(self, engine, last_unnamed, floats=floats, new_lock=Lock)
+        Core.__init__(self, engine, last_unnamed, floats=floats, new_bare_lock=Lock)
         self.kernel = engine.kernel
         self.requests = Commands(self.commands)
         self.reader = Reader(self.kernel, shared_values(self.prices, floats), shared_values(self.quantities, floats))

@@ -5,13 +5,14 @@ thread that decodes into that class meanwhile crashes the process.  So every typ
 :func:`prepared` on its way to msgspec.
 """
 
-import threading
 from typing import Final
 
 import msgspec
 
+from matchengine.util.locks import RLock
+
 #: Reentrant, because the analysis evaluates users' annotations.
-_ANALYSIS: Final = threading.RLock()
+_ANALYSIS: Final = RLock()
 
 
 def prepared[K](kind: K) -> K:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from operator import gt
 from pathlib import Path
-from threading import Lock
 from typing import Final
 
 import msgspec
@@ -31,6 +30,7 @@ from matchengine.replication.storage.files import (
 )
 from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util.decoded_types import prepared
+from matchengine.util.locks import Lock
 from matchengine.venue.journal.journal import Journal, journal_names
 from matchengine.venue.journal.ranges import Range
 from matchengine.venue.journal.records import Gap
@@ -181,8 +181,7 @@ class JournalKeeper(Keeper):
     def close(self) -> None:
         """See :class:`Keeper`."""
         self._is_closed = True
-        if self._writing.acquire(timeout=_CLOSE_S):
-            self._writing.release()
+        self._writing.wait_until_free(_CLOSE_S)
 
     def write(self, change: Job) -> None:
         """Change the journal's files, on any thread but the node's, and apply the retention; raises StorageError."""

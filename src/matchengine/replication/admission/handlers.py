@@ -18,6 +18,7 @@ from typing import Any, Final, cast
 import grpc
 
 from matchengine.util.interruptible import is_on, run_on
+from matchengine.util.locks import Lock
 from matchengine.util.shielding import shield
 
 type CallContext = grpc.aio.ServicerContext[Any, Any]
@@ -126,7 +127,7 @@ class _BlockingContext:
     def __init__(self, context: CallContext, loop: asyncio.AbstractEventLoop) -> None:
         self._context = context
         self._loop = loop
-        self._lock = threading.Lock()
+        self._lock = Lock()
         self._has_ended = False
         self._callbacks: list[Callable[[], object]] = []
         self._waits: set[Future[Any]] = set()

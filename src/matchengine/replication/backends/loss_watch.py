@@ -11,6 +11,7 @@ import threading
 from typing import Final, Protocol
 
 from matchengine.errors import MatchEngineError
+from matchengine.util.locks import Lock
 
 logger = logging.getLogger(__name__)
 
@@ -41,7 +42,7 @@ class LossWatch:
     def __init__(self, node_id: str, files: Repairable) -> None:
         self._node_id = node_id
         self._files = files
-        self.writing = threading.Lock()
+        self.writing = Lock()
         #: Cause and remedy of a loss that is not repaired yet; see ``EngineStatus.log_fault``.
         self.fault = ""
         self._named = ""

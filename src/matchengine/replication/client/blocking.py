@@ -25,6 +25,7 @@ from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.util import interruptible
 from matchengine.util.collector import is_collecting, watch_collector
 from matchengine.util.grpc_poller import ignore_poller_errors
+from matchengine.util.locks import Lock
 from matchengine.util.real_time import keep_real_time
 
 
@@ -44,7 +45,7 @@ class BlockingClient[X: AbstractAsyncContextManager[Any]]:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
         #: Held while work is handed to the loop, because work that arrives once the loop is ending would never run.
-        self._giving = threading.Lock()
+        self._giving = Lock()
         #: The client whose thread does the work.  A reader that shares another client's connections uses that client.
         self._owner: BlockingClient[Any] = self
         #: The id of the process that opened the client.  A forked child has the client, but not its thread.

@@ -8,7 +8,6 @@ cluster's identity, which a starting node needs before it has restored its state
 """
 
 import os
-import threading
 from pathlib import Path
 
 import msgspec
@@ -28,6 +27,7 @@ from matchengine.replication.storage.files import (
 from matchengine.replication.storage.losses import find_loss
 from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util.decoded_types import prepared
+from matchengine.util.locks import Lock
 
 FORMAT_VERSION = 2
 PEERS_NAME = "peers.json"
@@ -56,7 +56,7 @@ class DataDir:
         self._lock: int | None = lock
         self._owner = owner
         #: Held while node.json is replaced, so that close() cannot unlock the directory during the write.
-        self._writing = threading.Lock()
+        self._writing = Lock()
 
     @property
     def log_path(self) -> Path:

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import takewhile
 from pathlib import Path
-from threading import Lock
 from types import TracebackType
 from typing import Final, Protocol
 
@@ -21,6 +20,7 @@ from matchengine.errors import StorageError
 from matchengine.replication.contracts.storage import REJOIN
 from matchengine.util import system
 from matchengine.util.durable_files import rename_file
+from matchengine.util.locks import Lock
 
 TEMPORARY_SUFFIX = ".tmp"
 

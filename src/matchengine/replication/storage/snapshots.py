@@ -5,7 +5,6 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from threading import Lock
 
 import msgspec
 
@@ -22,6 +21,7 @@ from matchengine.replication.storage.files import (
 )
 from matchengine.replication.storage.losses import find_loss
 from matchengine.replication.storage.snapshot_file import SnapshotReader, SnapshotWriter
+from matchengine.util.locks import Lock
 
 RETAIN = 3
 _NAME = re.compile(r"(\d{20})-(\d{20})-(\d{10})\.snap")

@@ -15,6 +15,8 @@ from typing import Any, Final
 
 import grpc
 
+from matchengine.util.locks import Lock
+
 _CHANNELS: Final[Any] = getattr(grpc.aio, "_channel", grpc.aio)
 _SERVERS: Final[Any] = getattr(grpc.aio, "_server", grpc.aio)
 
@@ -23,7 +25,7 @@ plain_insecure_channel: Final[Callable[..., grpc.aio.Channel]] = _CHANNELS.insec
 plain_secure_channel: Final[Callable[..., grpc.aio.Channel]] = _CHANNELS.secure_channel
 plain_server: Final[Callable[..., grpc.aio.Server]] = _SERVERS.server
 
-_replacing: Final = threading.Lock()
+_replacing: Final = Lock()
 
 
 def tracing_interceptors() -> Sequence[grpc.aio.ServerInterceptor]:

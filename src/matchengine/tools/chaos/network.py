@@ -7,7 +7,6 @@ A routing rule at each end leads the frames of a dead connection to the relay's 
 
 import os
 import subprocess
-import threading
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
@@ -16,6 +15,7 @@ import msgspec
 
 from matchengine.errors import ClusterError
 from matchengine.tools.chaos.relay import SINK, Relay
+from matchengine.util.locks import Lock
 
 HUB: Final = "mech-hub"
 CLIENTS: Final = "mech-clients"
@@ -63,7 +63,7 @@ class HostNetwork:
         self.gateways = [NetworkHost(f"mech-{name}", number) for number, name in enumerate(gateways, 101)]
         self._relay = relay
         #: Faults of several lanes change routes, each on a thread of its own.
-        self._routing = threading.Lock()
+        self._routing = Lock()
         self._netem = False
         #: A direction is there once for each fault that cuts it.
         self._cuts: list[tuple[NetworkHost, NetworkHost]] = []

@@ -11,13 +11,13 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
-from threading import Lock, RLock
 from typing import Any, Concatenate, Final
 
 import msgspec
 
 from matchengine.replication.storage.files import FileSystem, open_directory
 from matchengine.util.decoded_types import prepared
+from matchengine.util.locks import Lock, RLock
 from matchengine.venue.journal import catalog, retention, segment
 from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
