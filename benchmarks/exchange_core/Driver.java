@@ -36,7 +36,7 @@ public class Driver {
                     OrdersProcessingConfiguration.MarginTradingMode.MARGIN_TRADING_DISABLED))
             .build();
 
-    public static void main(String[] arguments) throws Exception {
+    static void main() throws Exception {
         var input = ByteBuffer.wrap(System.in.readAllBytes()).order(ByteOrder.LITTLE_ENDIAN);
         var flow = new Flow();
         for (int at = 0; at < input.limit(); at += 4 + input.getInt(at)) {
@@ -58,7 +58,7 @@ public class Driver {
 
         /** Orders are numbered as they come, which suits exchange-core's radix tree better than the hashes of texts. */
         long orderId(long clientId) {
-            return orderIds.computeIfAbsent(clientId, any -> orderIds.size() + 1L);
+            return orderIds.computeIfAbsent(clientId, _ -> orderIds.size() + 1L);
         }
 
         void add(ByteBuffer record) {
@@ -67,7 +67,7 @@ public class Driver {
             switch (record.get(0)) {
                 case 'D' -> {
                     instruments.add(instrument);
-                    currencies.computeIfAbsent(account, any -> new TreeSet<>(Set.of(QUOTE_CURRENCY))).add(instrument);
+                    currencies.computeIfAbsent(account, _ -> new TreeSet<>(Set.of(QUOTE_CURRENCY))).add(instrument);
                     commands.add(ApiPlaceOrder.builder().uid(account).symbol(instrument).orderId(orderId(id))
                             .action(record.get(1) == 1 ? OrderAction.BID : OrderAction.ASK)
                             .orderType(record.get(2) >> 4 == 3 ? OrderType.IOC : OrderType.GTC)

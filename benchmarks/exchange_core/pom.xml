@@ -5,7 +5,11 @@
   <groupId>matchengine</groupId>
   <artifactId>exchange-core-driver</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
+    <!-- Version 0.6.0 needs collections-affinity 0.7.0, revelator 0.6.1 and chronicle-wire 2026.11, which Maven does not find. -->
     <dependency>
       <groupId>exchange.core2</groupId>
       <artifactId>exchange-core</artifactId>
@@ -15,7 +19,13 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>1.7.30</version>
+      <version>2.0.20</version>
+    </dependency>
+    <!-- The logger needs this version of the interface, and exchange-core would bring an older one. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -66,7 +66,7 @@ public class Session extends BinanceStreamingExchange {
     var streams = getStreamingMarketDataService();
     var book = streams.getOrderBook(PAIR).skip(5).filter(it -> !it.getBids().isEmpty() && !it.getAsks().isEmpty())
         .timeout(60, TimeUnit.SECONDS).blockingFirst();
-    check(book.getBids().get(0).getLimitPrice().signum() > 0, book);
+    check(book.getBids().getFirst().getLimitPrice().signum() > 0, book);
     check(streams.getTrades(PAIR).timeout(60, TimeUnit.SECONDS).blockingFirst().getPrice().signum() > 0, "trade");
     check(streams.getTicker(PAIR).timeout(60, TimeUnit.SECONDS).blockingFirst().getVolume().signum() > 0, "ticker");
     disconnect().blockingAwait();
@@ -106,7 +106,7 @@ public class Session extends BinanceStreamingExchange {
     check(!fills.isEmpty() && bitcoins().compareTo(expected) == 0, fills);
   }
 
-  public static void main(String[] arguments) {
+  static void main(String[] arguments) {
     // The library's threads would keep the process alive.
     try {
       var session = new Session(arguments[0], arguments[1], arguments[2]);

@@ -5,6 +5,9 @@
   <groupId>matchengine</groupId>
   <artifactId>xchange-client</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.knowm.xchange</groupId>

@@ -1,5 +1,3 @@
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
 import java.time.LocalDateTime;
 import java.time.ZoneOffset;
 import quickfix.ApplicationAdapter;
@@ -21,15 +19,14 @@ import quickfix.field.TransactTime;
  * "logon", "logout", each message that it gets, and "REJECTS" before a message with which the library rejects one.
  */
 public final class Blotter extends ApplicationAdapter {
-  public static void main(String[] arguments) throws Exception {
-    BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
+  static void main() throws Exception {
     DefaultMessageFactory messages = new DefaultMessageFactory();
-    System.out.println("ready");
-    SessionSettings settings = new SessionSettings(lines.readLine());
+    IO.println("ready");
+    SessionSettings settings = new SessionSettings(IO.readln());
     SocketInitiator initiator =
         new SocketInitiator(new Blotter(), new FileStoreFactory(settings), settings, new FileLogFactory(settings), messages);
     initiator.start();
-    for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+    for (String line = IO.readln(); line != null; line = IO.readln()) {
       String[] words = line.split("[ =]");
       Message message = new Message();
       message.getHeader().setField(new MsgType(words[0]));
@@ -37,30 +34,30 @@ public final class Blotter extends ApplicationAdapter {
       for (int at = 1; at < words.length; at += 2) {
         message.setString(Integer.parseInt(words[at]), words[at + 1]);
       }
-      Session.sendToTarget(message, initiator.getSessions().get(0));
+      Session.sendToTarget(message, initiator.getSessions().getFirst());
     }
     initiator.stop();
   }
 
   @Override
   public void onLogon(SessionID session) {
-    System.out.println("logon");
+    IO.println("logon");
   }
 
   @Override
   public void onLogout(SessionID session) {
-    System.out.println("logout");
+    IO.println("logout");
   }
 
   @Override
   public void fromApp(Message message, SessionID session) {
-    System.out.println(message);
+    IO.println(message);
   }
 
   @Override
   public void toAdmin(Message message, SessionID session) {
     if (message.toString().contains("\u000135=3\u0001")) {
-      System.out.println("REJECTS " + message);
+      IO.println("REJECTS " + message);
     }
   }
 }

@@ -1,6 +1,4 @@
-import java.io.BufferedReader;
 import java.io.FileInputStream;
-import java.io.InputStreamReader;
 import java.time.LocalDateTime;
 import java.time.ZoneOffset;
 import java.util.concurrent.CountDownLatch;
@@ -39,7 +37,7 @@ public final class Trader extends ApplicationAdapter {
 
   private final CountDownLatch loggedOn = new CountDownLatch(1);
 
-  public static void main(String[] arguments) throws Exception {
+  static void main(String[] arguments) throws Exception {
     SessionSettings settings = new SessionSettings(new FileInputStream(arguments[0]));
     Trader trader = new Trader();
     SocketInitiator initiator =
@@ -47,10 +45,9 @@ public final class Trader extends ApplicationAdapter {
             trader, new FileStoreFactory(settings), settings, new FileLogFactory(settings), new DefaultMessageFactory());
     initiator.start();
     trader.loggedOn.await();
-    SessionID session = initiator.getSessions().get(0);
-    BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
+    SessionID session = initiator.getSessions().getFirst();
     int sent = 0;
-    for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+    for (String line = IO.readln(); line != null; line = IO.readln()) {
       for (int last = sent + Integer.parseInt(line); sent < last; Thread.sleep(PAUSE_MS)) {
         sent++;
         Session.sendToTarget(order("order-" + sent), session);
@@ -79,7 +76,7 @@ public final class Trader extends ApplicationAdapter {
   public void fromApp(Message message, SessionID session) throws FieldNotFound {
     String type = message.getHeader().getString(MsgType.FIELD);
     boolean isReport = type.equals(MsgType.EXECUTION_REPORT);
-    System.out.println(
+    IO.println(
         (isReport ? message.getString(ExecType.FIELD) : type)
             + " "
             + message.getString(ClOrdID.FIELD)
@@ -89,7 +86,7 @@ public final class Trader extends ApplicationAdapter {
   @Override
   public void fromAdmin(Message message, SessionID session) throws FieldNotFound {
     if (message.getHeader().getString(MsgType.FIELD).equals(MsgType.REJECT)) {
-      System.out.println("REJECT " + message);
+      IO.println("REJECT " + message);
     }
   }
 
@@ -98,7 +95,7 @@ public final class Trader extends ApplicationAdapter {
     // What QuickFIX/J does not accept from the gateway.
     try {
       if (message.getHeader().getString(MsgType.FIELD).equals(MsgType.REJECT)) {
-        System.out.println("REJECTS " + message);
+        IO.println("REJECTS " + message);
       }
     } catch (FieldNotFound impossible) {
       throw new IllegalStateException(impossible);

@@ -5,21 +5,19 @@
   <groupId>matchengine</groupId>
   <artifactId>quickfixj-client</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.quickfixj</groupId>
       <artifactId>quickfixj-core</artifactId>
-      <version>2.3.2</version>
+      <version>3.0.2</version>
     </dependency>
     <dependency>
       <groupId>org.quickfixj</groupId>
-      <artifactId>quickfixj-messages-fix44</artifactId>
-      <version>2.3.2</version>
-    </dependency>
-    <dependency>
-      <groupId>org.quickfixj</groupId>
-      <artifactId>quickfixj-messages-fix42</artifactId>
-      <version>2.3.2</version>
+      <artifactId>quickfixj-messages-all</artifactId>
+      <version>3.0.2</version>
     </dependency>
   </dependencies>
 </project>
