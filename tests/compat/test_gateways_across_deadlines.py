@@ -30,6 +30,7 @@ LEVELS = {
     "0.8.0": Levels(7, 11),
     "0.9.0": Levels(7, 12),
     "0.10.0": Levels(8, 13),
+    "0.11.0": Levels(9, 14),
 }
 NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
 

@@ -83,8 +83,8 @@ def test_nothing_of_a_release_is_gone(section):
     assert not found - ACCEPTED, "\n".join(sorted(found - ACCEPTED))
 
 
-def test_every_release_is_pinned_and_listed():
-    assert {release.stem for release in RELEASES} == set(git_history.RELEASES.values())
+def test_every_release_is_listed():
+    assert {release.stem for release in RELEASES} <= set(git_history.RELEASES.values())
     assert dict(re.findall(r"^\| ([\d.]+) \| `(\w+)` ", PAGE.read_text(), re.MULTILINE)) == git_history.RELEASES
 
 

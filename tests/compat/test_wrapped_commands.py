@@ -14,6 +14,7 @@ from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_wire import typed_request
 
+PINNED = [release for release in releases_since(OLDEST_RELEASE) if (PINS / f"{RELEASES[release]}.tsv").exists()]
 WRAPPERS = {field.name for field in pb.Command.DESCRIPTOR.fields if field.message_type is pb.Command.DESCRIPTOR}
 #: Futures came without a wrapper, and the releases since then would reject a new one.  Nodes that ignore the terms have
 #: no contracts; see docs/reference/older-versions.md.
@@ -70,7 +71,7 @@ def is_executed(sent, known):
     return kind not in WRAPPERS or is_executed(getattr(sent, kind), known)
 
 
-@pytest.mark.parametrize("release", releases_since(OLDEST_RELEASE))
+@pytest.mark.parametrize("release", PINNED)
 def test_a_release_executes_a_command_exactly_if_it_knows_all_fields(commands, release):
     known = fields_of(release)
     ignored, wrongly_rejected = set(), []

@@ -63,6 +63,7 @@ LEVELS = {
     "0.8.0": Levels(7, 11),
     "0.9.0": Levels(7, 12),
     "0.10.0": Levels(8, 13),
+    "0.11.0": Levels(9, 14),
 }
 #: The last release from which an upgrade raises the level.
 LAST_WITH_LOWER_LEVEL = [release for release, levels in LEVELS.items() if levels != NEWEST][-1]
@@ -675,11 +676,11 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
 
 
 UPGRADES = [
-    *product(["0.10.0", "0.9.0"], ["leader first", "leader last"]),
+    *product(["0.11.0", "0.10.0", "0.9.0"], ["leader first", "leader last"]),
     *zip(["0.8.0", "0.7.0", "0.6.0"], cycle(["leader first", "leader last"])),
     *zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"])),
 ]
-UPGRADES_IN_CI = [("0.10.0", "leader first"), (LAST_WITH_LOWER_LEVEL, "leader last")]
+UPGRADES_IN_CI = [("0.11.0", "leader first"), (LAST_WITH_LOWER_LEVEL, "leader last")]
 
 
 @pytest.mark.parametrize(
