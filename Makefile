@@ -1,12 +1,15 @@
 # All targets use .venv and build it if necessary.
-# PYTHON selects another interpreter (3.11 or newer) for a new .venv: make clean test PYTHON=python3.12
+# It has the Python of .python-version.  PYTHON selects a newer one for a new .venv: make clean test PYTHON=python3.15
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
-PYTHON ?= $(shell command -v python3.11 || command -v python3)
+PYTHON_VERSION := $(shell cat .python-version)
+PYTHON ?= $(shell command -v python$(PYTHON_VERSION) || echo python3)
+# The Python of make test-newest.
+NEWEST_PYTHON ?= python3.15
 PREFIX ?= $(HOME)/.local
 EXTRAS ?= web
 # Paths and options for pytest.
@@ -27,6 +30,16 @@ WEB ?= 127.0.0.1:8080
 
 VENV := .venv
 BIN := $(VENV)/bin
+WITH_NEWEST_PYTHON := VENV=build/newest PYTHON=$(NEWEST_PYTHON)
+is_recent = $(1) -c 'import sys; sys.exit(sys.version_info < tuple(map(int, "$(PYTHON_VERSION)".split("."))))' 2>/dev/null
+# Makes the virtual environment $(1), and replaces one whose Python is too old or gone.
+define make_venv
+@$(call is_recent,$(1)/bin/python) || $(call is_recent,$(PYTHON)) || { \
+	echo "make: Python $(PYTHON_VERSION) or newer is required, and $(PYTHON) is older or missing."; \
+	echo "Get it from python.org, or with: uv python install $(PYTHON_VERSION). PYTHON=... names one that is not in PATH."; \
+	exit 1; } >&2
+@$(call is_recent,$(1)/bin/python) || $(PYTHON) -m venv --clear $(1)
+endef
 # What the program needs is installed; and the tools for its development as well.
 RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
@@ -38,12 +51,8 @@ DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))
 PIP_FLAGS := --quiet --disable-pip-version-check -c constraints.txt --build-constraint constraints.txt
 PROTOS := $(sort $(wildcard proto/matchengine/*/*.proto))
 PROTOC = $(BIN)/python -m grpc_tools.protoc -I proto
-# Generated code needs a grpcio and a protobuf that are at least as new as its generator. This generator is the last whose
-# code protobuf 6.31 loads without a warning. It has no wheels for newer Pythons.
-OLD_PROTOC = $(BIN)/uv tool run --quiet --python ">=3.11,<3.13" --from grpcio-tools==1.65.5 \
-	python -m grpc_tools.protoc -I proto
-# Writes the code and its type hints into the directory $(1). The old generator's hints are less exact.
-generate = $(OLD_PROTOC) --python_out=$(1) --grpc_python_out=$(1) $(PROTOS) && $(PROTOC) --pyi_out=$(1) $(PROTOS)
+# Writes the code and its type hints into the directory $(1).
+generate = $(PROTOC) --python_out=$(1) --grpc_python_out=$(1) --pyi_out=$(1) $(PROTOS)
 GENERATED := build/proto
 # The node on HashiCorp Raft and its tools: one Go module, built into one directory.
 ENGINE_MODULE := engines/hashicorp
@@ -58,8 +67,8 @@ IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 ALONE := tests/tools/chaos/test_chaos_run.py tests/integration/kubernetes/test_chart.py
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci nightly sim chaos fuzz hostile \
-	check check-proto check-reference format proto reference proto-go engine notebook screenshot bench wheel lowest \
-	tags install clean
+	check check-proto check-reference format proto reference proto-go engine notebook screenshot bench wheel \
+	venv-newest test-newest tags install clean
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -67,13 +76,11 @@ help:
 
 venv: $(COMPILED) ## Build .venv with the versions in constraints.txt
 
-# Upgrade pip first: Debian's version knows neither dependency groups nor build constraints.
+# Upgrade pip first: the one that comes with Python may not know build constraints.
 # uvloop is optional: some platforms have no build of it, and everything works without it, but slower.
 $(RUNNABLE): pyproject.toml constraints.txt
-	@test -n "$(PYTHON)" && $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
-		|| { echo "make: Python 3.11 or newer is required; set PYTHON=..." >&2; exit 1; }
+	$(call make_venv,$(VENV))
 	@echo "make: installing packages into $(VENV) ..."
-	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip
 	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install $(PIP_FLAGS) -e ".[web]"
 	$(BIN)/python -m pip install $(PIP_FLAGS) uvloop || echo "make: continuing without uvloop"
@@ -91,9 +98,10 @@ endif
 kernel: $(COMPILED)
 
 # Every target that runs code has to compile first. New packages alone are no reason to do it again.
+# Each version of Python has its own modules.
 $(COMPILED): setup.py $(CYTHON) | $(STAMP)
 	@echo "make: compiling the matching kernel, which takes about a minute ..."
-	@find src -name '*.so' -delete
+	@find src -name "*.$$($(BIN)/python -c 'import sys; print(sys.implementation.cache_tag)')*.so" -delete
 	@$(BIN)/python setup.py --quiet build_ext --inplace
 	@touch $@
 
@@ -120,6 +128,12 @@ docs: $(COMPILED) ## Build the documentation site in build/docs
 
 test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote" runs some of them
 	$(PYTEST) $(IN_PARALLEL) $(TESTS)
+
+venv-newest:
+	$(MAKE) venv $(WITH_NEWEST_PYTHON)
+
+test-newest:
+	$(MAKE) test $(WITH_NEWEST_PYTHON)
 
 test-ci: $(COMPILED)
 	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 $(ALONE:%=--ignore=%) $(HALF:%=--half=%) \
@@ -184,7 +198,7 @@ proto-go: $(STAMP)
 		proto/matchengine/wire/example.proto
 
 engine:
-	@command -v go >/dev/null || { echo "make: Go 1.22 or newer is required (on Debian: apt install golang; on Debian 12 from backports)" >&2; exit 1; }
+	@command -v go >/dev/null || { echo "make: Go 1.27 or newer is required: https://go.dev/doc/install" >&2; exit 1; }
 	mkdir -p $(ENGINE)
 	cd $(ENGINE_MODULE) && go build -o $(CURDIR)/$(ENGINE)/ ./cmd/... github.com/Jille/raftadmin/cmd/raftadmin
 
@@ -209,9 +223,6 @@ wheel: $(COMPILED)
 	MATCHENGINE_COMPILE=copy $(BIN)/python -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .
 	$(BIN)/python tests/house/try_packages.py dist/*
 
-lowest: $(COMPILED)
-	$(BIN)/python tests/house/try_lowest.py
-
 # The table of releases names the commits. A tag without a message needs no identity, and is the same in every clone.
 tags:
 	@sed -nE 's/^\| ([0-9.]+) \| `([0-9a-f]+)` .*/v\1 \2/p' docs/reference/releases.md | while read -r tag commit; do \
@@ -222,9 +233,9 @@ tags:
 	done
 
 install: ## Install the commands into PREFIX (default ~/.local); EXTRAS=web,data,kafka,postgres adds the exporters
+	$(call make_venv,$(PREFIX)/share/matchengine)
 	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes about a minute ..."
 	@! command -v go >/dev/null || echo "make: Go builds the program of --engine hashicorp, which takes up to two more ..."
-	$(PYTHON) -m venv $(PREFIX)/share/matchengine
 	$(PREFIX)/share/matchengine/bin/python -m pip install --quiet --disable-pip-version-check \
 		-c constraints.txt --upgrade pip
 	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) ".[$(EXTRAS)]"

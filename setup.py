@@ -171,7 +171,7 @@ def has_go() -> bool:
         version = re.search(r"go(\d+)\.(\d+)", go("env", "GOVERSION"))
     except (OSError, subprocess.CalledProcessError):
         return False
-    return version is not None and tuple(map(int, version.groups())) >= (1, 22)
+    return version is not None and tuple(map(int, version.groups())) >= (1, 27)
 
 
 def engine_notices() -> str:

@@ -7,17 +7,18 @@ usage() {
     cat <<'END'
 usage: tests/install.sh NAME...        for example: tests/install.sh clients freqtrade
 
-  system         Debian's compiler, Go, Java, Maven, npm, PostgreSQL, Chromium and network tools; needs root
+  system         Debian's compiler, Maven, PostgreSQL, Chromium and network tools; needs root.  It also checks
+                 that Go 1.27, Java 25 and Node.js 26 are there, because Debian's are too old
   clients        ccxt, python-binance, Binance's SDKs, Playwright and the packages of the notebook, into .venv
   go, java       the Go programs and the Java libraries (QuickFIX/J, Kafka) that tests start
   nginx, prometheus, etcd
                  Debian's programs, unpacked and not started; etcd is for make bench
   kubernetes, compose
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
-  pythons        Python 3.11 to 3.15 with the package's dependencies, from conda-forge; needs micromamba
+  newest-python  the environment of make test-newest
   bot-pythons    Python 3.9 and 3.15 with the libraries that bots use, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
-                 a trading program in an environment of its own; the last two need micromamba for Python 3.12
+                 a trading program in an environment of its own; the last needs micromamba for Python 3.12
   node-binance, xchange
                  Binance clients for JavaScript and for Java
   grpc-js        gRPC for Node, with which examples call the exchange and the bank
@@ -32,6 +33,7 @@ All but the first two and the last two go into build/. Several names are install
 END
 }
 
+python_version=$(<.python-version)
 pip=(.venv/bin/python -m pip --quiet --disable-pip-version-check)
 
 # The package lists of a fresh machine are empty, and those of an old one are out of date.
@@ -41,15 +43,25 @@ apt_get() {
     "${command[@]}" >/dev/null || { apt-get update -qq && "${command[@]}" >/dev/null; }
 }
 
+# Takes a program's name, its oldest version, and a command that prints the version that is here.
+require() {
+    local found
+    found=$("${@:3}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || true
+    if ! printf '%s\n' "$2" "$found" | sort --check=quiet --version-sort; then
+        echo "tests/install.sh: the tests need $1 $2 or newer, and found ${found:-none}" >&2
+        exit 1
+    fi
+}
+
 install_system() {
+    require Go 1.27 go env GOVERSION
+    require Java 25 javac --version
+    require Node.js 26 node --version
     local pair packages=()
-    for pair in gcc:gcc g++:g++ git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd go:golang-go \
-        java:default-jdk-headless mvn:maven npm:npm chromium:chromium; do
+    for pair in gcc:gcc g++:g++ git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd \
+        mvn:maven chromium:chromium; do
         command -v "${pair%:*}" >/dev/null || packages+=("${pair#*:}")
     done
-    # The services of the operator's path cannot use a Python that is installed in a home directory.
-    /usr/bin/python3 -c 'import ensurepip, sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null \
-        || packages+=(python3-dev python3-venv)
     if ! command -v initdb >/dev/null && ! compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null; then
         # The tests start servers of their own, so the package need not create one.
         apt_get install postgresql-common
@@ -57,10 +69,6 @@ install_system() {
         packages+=(postgresql)
     fi
     ((${#packages[@]} == 0)) || apt_get install "${packages[@]}"
-    if ! printf '%s\n' go1.23 "$(go env GOVERSION)" | sort --check=quiet --version-sort; then
-        echo "tests/install.sh: the tests need Go 1.23 or newer, and this is $(go env GOVERSION)" >&2
-        exit 1
-    fi
 }
 
 # Installing these packages would start their servers.
@@ -85,20 +93,6 @@ from_conda_forge() {
     } 9<build
 }
 
-install_pythons() {
-    local version
-    for version in 3.11 3.12 3.13 3.14 3.15; do
-        from_conda_forge "pythons/$version" "python=$version"
-        .venv/bin/uv pip install --quiet --python "build/pythons/$version/bin/python" -c constraints.txt -r pyproject.toml
-    done
-    # These two also compile the modules, and run the order book's tests.
-    for version in 3.11 3.15; do
-        .venv/bin/uv pip install --quiet --python "build/pythons/$version/bin/python" -c constraints.txt \
-            -r pyproject.toml --extra web anyio cython hypothesis mypy numpy pyarrow pytest pytest-timeout setuptools
-    done
-    touch build/pythons/.installed
-}
-
 # The oldest and the newest Python that a bot may have.  The constraints are too new for the oldest.
 install_bot_pythons() {
     local version
@@ -115,10 +109,10 @@ install_foreign_python() {
     local directory=$PWD/build/$1/python
     mkdir -p "build/$1"
     [[ -d $directory ]] || CONDA_OVERRIDE_GLIBC=2.36 flock build \
-        micromamba create -y -q -p "$directory" --platform "$2" -c conda-forge python=3.13
+        micromamba create -y -q -p "$directory" --platform "$2" -c conda-forge "python=$python_version"
     "${pip[@]}" install --upgrade --target "build/$1/uv" uv
-    "build/$1/uv/bin/uv" pip install --quiet --python .venv/bin/python --python-platform "$3" --python-version 3.13 \
-        --target "$directory/$4" -c constraints.txt -r pyproject.toml pytest "${@:5}"
+    "build/$1/uv/bin/uv" pip install --quiet --python .venv/bin/python --python-platform "$3" \
+        --python-version "$python_version" --target "$directory/$4" -c constraints.txt -r pyproject.toml pytest "${@:5}"
 }
 
 install_wine() {
@@ -144,7 +138,7 @@ install_wine() {
 install_qemu() {
     { command -v qemu-aarch64 && command -v aarch64-linux-gnu-gcc; } >/dev/null \
         || apt_get install qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-    install_foreign_python qemu linux-aarch64 aarch64-manylinux_2_28 lib/python3.13/site-packages
+    install_foreign_python qemu linux-aarch64 aarch64-manylinux_2_28 "lib/python$python_version/site-packages"
 }
 
 # The guest has this machine's release of Debian, so that it can run a virtual environment that is built here.
@@ -162,7 +156,7 @@ install_guest() {
 
     release=$(. /etc/os-release && echo "$VERSION_CODENAME")
     mirror=$(apt-get indextargets --format '$(REPO_URI)' "Label: Debian" "Codename: $release" | sed -n 1p)
-    unshare --mount debootstrap --variant=minbase --include=systemd-sysv,python3,nftables,kmod \
+    unshare --mount debootstrap --variant=minbase --include=systemd-sysv,nftables,kmod \
         "$release" "$directory/root" "${mirror:?apt has no source for Debian $release}" | sed '/^I: /d'
     chroot "$directory/root" apt-get clean
 
@@ -202,12 +196,12 @@ install() {
             PYTHONPATH=tests/support .venv/bin/python tests/integration/kubernetes/control_plane.py
             ;;
         compose) from_conda_forge compose docker-compose ;;
-        freqtrade) install_bot freqtrade .venv/bin/python ;;
-        pythons) install_pythons ;;
+        freqtrade | nautilus) install_bot "$1" .venv/bin/python ;;
+        newest-python) make --silent venv-newest ;;
         bot-pythons) install_bot_pythons ;;
-        nautilus | hummingbot)
+        hummingbot)
             from_conda_forge pythons/3.12 python=3.12
-            install_bot "$1" build/pythons/3.12/bin/python
+            install_bot hummingbot build/pythons/3.12/bin/python
             ;;
         node-binance)
             npm install --silent --ignore-scripts --no-package-lock --no-audit --no-fund --prefix build/node-binance \

@@ -29,7 +29,7 @@ class Part(NamedTuple):
 
 #: A test belongs to the first part that has its path, and the last part has all paths.
 PARTS = {
-    "sim": Part("testing/simulator", COMPUTING, tools="pythons"),
+    "sim": Part("testing/simulator", COMPUTING, tools="newest-python"),
     "memory": Part("exchange/test_sanitizers.py fuzz", COMPUTING, targets="fuzz hostile"),
     "rules": Part("exchange venue", COMPUTING, tools="go"),
     "flows": Part("up/flows", COMPUTING),
@@ -45,7 +45,7 @@ PARTS = {
     "deployment": Part("integration export", COMPUTING, tools="go java nginx kubernetes"),
     "chaos": Part("tools/chaos", ALONE, tools="go java", targets="chaos"),
     "network": Part("network", ALONE, tools="go dnsmasq"),
-    "package": Part("docs house", COMPUTING, tools="go java prometheus pythons valgrind", targets="lowest"),
+    "package": Part("docs house", COMPUTING, tools="go java prometheus valgrind"),
     "library": Part(".", COMPUTING, tools="go"),
 }
 

@@ -38,15 +38,16 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
-      # For the program of --engine hashicorp. On Linux, the build runs in a container that installs its own Go.
-      - if: runner.os == 'macOS'
+          python-version-file: .python-version
+      # For the program of --engine hashicorp. On Linux, the build runs in a container, which borrows this Go.
+      - if: runner.os != 'Windows'
         uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version-file: engines/hashicorp/go.mod
           cache: false
       - run: python -m pip install cibuildwheel==4.4.0
-      - run: python -m cibuildwheel --output-dir dist
+      - run: HOST_GO=$(command -v go) python -m cibuildwheel --output-dir dist
+        shell: bash
       - uses: actions/upload-artifact@v5
         with:
           name: wheels-${{ matrix.runner }}
@@ -94,8 +95,8 @@ jobs:
       - run: docker image rm matchengine
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
-      - run: make venv PYTHON=python3.13
+          python-version-file: .python-version
+      - run: make venv
       - name: Run ops/compose.yaml with real containers
         run: >-
           .venv/bin/python -m pytest -m "" --no-skips

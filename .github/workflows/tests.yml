@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+        python: ["3.14", "3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
@@ -42,7 +42,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: python -m pip install -c constraints.txt ".[data,web]" ccxt pytest
       - run: python -m pytest -c tests/platforms/laptop.ini tests/platforms/test_laptop.py
 
@@ -57,7 +57,7 @@ jobs:
     # The tests create network namespaces and mount file systems, and the manual describes Debian 12.
     # Without --init nothing reaps orphans, and a test that waits for the end of a process would see its zombie.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -65,7 +65,7 @@ jobs:
           # The tests of upgrades run the releases from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/languages
       - run: .ci/run ${{ matrix.job }}
       - if: ${{ !cancelled() && matrix.job != 'checks' }}
         uses: actions/upload-artifact@v4
@@ -80,6 +80,9 @@ jobs:
       names: ${{ steps.table.outputs.names }}
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - id: table
         run: echo "names=$(python3 tests/night.py --names)" >>"$GITHUB_OUTPUT"
 
@@ -92,14 +95,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
-      # The image lacks the packages with which make builds .venv.
-      - run: tests/install.sh system
+      - uses: ./.github/actions/languages
       - run: make nightly PART=${{ matrix.part }}

@@ -1,8 +1,9 @@
-"""When ``make`` compiles the kernel, and how it tags the releases."""
+"""Which Python ``make`` takes, when it compiles the kernel, and how it tags the releases."""
 
 import os
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,11 @@ SOURCE, MODULE = f"{KERNEL}/kernel.pyx", f"{KERNEL}/kernel.so"
 OTHER = "src/matchengine/exchange/loops.pyx"
 
 
+def copy_makefile(directory):
+    for name in ("Makefile", ".python-version"):
+        shutil.copy(ROOT / name, directory)
+
+
 @pytest.mark.parametrize(
     ("target", "touched", "compiles"),
     [
@@ -39,7 +45,7 @@ OTHER = "src/matchengine/exchange/loops.pyx"
     ],
 )
 def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target, touched, compiles):
-    shutil.copy(ROOT / "Makefile", tmp_path)
+    copy_makefile(tmp_path)
     for name in ("pyproject.toml", "constraints.txt", "setup.py", SOURCE, ".venv/bin/python", ".venv/bin/matchengine"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(PYTHON)
@@ -54,6 +60,32 @@ def test_the_kernel_is_compiled_if_it_is_asked_for_or_outdated(tmp_path, target,
     assert len(builds) == compiles
 
 
+@pytest.mark.parametrize("target", ["demo", "install"])
+def test_without_a_recent_python_make_says_how_to_get_one(tmp_path, target):
+    copy_makefile(tmp_path)
+    (tmp_path / ".python-version").write_text("3.100\n")
+    for name in ("pyproject.toml", "constraints.txt"):
+        (tmp_path / name).touch()
+    command = ["make", target, f"PYTHON={sys.executable}", "PREFIX=prefix"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode
+    assert "uv python install 3.100" in done.stderr
+    assert not [*tmp_path.glob("**/pyvenv.cfg")]
+
+
+def test_an_environment_of_an_older_python_is_replaced(tmp_path):
+    copy_makefile(tmp_path)
+    for name in ("pyproject.toml", "constraints.txt"):
+        (tmp_path / name).touch()
+    old_python = tmp_path / ".venv/bin/python"
+    old_python.parent.mkdir(parents=True)
+    old_python.symlink_to(shutil.which("false"))
+    # There is no project here, so the installation that follows fails.
+    command = ["make", "demo", f"PYTHON={sys.executable}", "PIP_NO_INDEX=1"]
+    subprocess.run(command, cwd=tmp_path, capture_output=True, check=False)
+    assert old_python.resolve() == Path(sys.executable).resolve()
+
+
 @pytest.fixture
 def clone(tmp_path):
     """Has the history without tags, and today's Makefile and table of releases."""
@@ -61,7 +93,7 @@ def clone(tmp_path):
     if not shutil.which("git") or subprocess.run(oldest, cwd=ROOT, capture_output=True, check=False).returncode:
         pytest.skip("it needs the git history")
     subprocess.run(["git", "clone", "-qn", "--shared", "--no-tags", ROOT, tmp_path], check=True)
-    shutil.copy(ROOT / "Makefile", tmp_path)
+    copy_makefile(tmp_path)
     shutil.copytree(ROOT / "docs/reference", tmp_path / "docs/reference")
     return tmp_path
 

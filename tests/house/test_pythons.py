@@ -1,28 +1,26 @@
-"""Compiled modules serve one version of Python, so each supported version needs a build of its own."""
+"""Files that cannot read ``.python-version`` agree with it."""
 
-import os
 import re
 import tomllib
+from pathlib import Path
 
-import pytest
-
-from compiled_copies import ROOT, check_book, compile_copy
-
-PYTHONS = ROOT / "build/pythons"
+ROOT = Path(__file__).resolve().parents[2]
+OLDEST = (ROOT / ".python-version").read_text().strip()
 SETTINGS = tomllib.loads((ROOT / "pyproject.toml").read_text())
 #: The oldest first.
 VERSIONS = re.findall(r"Python :: (3\.\d+)", "\n".join(SETTINGS["project"]["classifiers"]))
 
 
+def test_the_package_and_the_container_have_the_oldest_python():
+    assert VERSIONS[0] == OLDEST
+    assert SETTINGS["project"]["requires-python"] == f">={OLDEST}"
+    assert SETTINGS["tool"]["mypy"]["python_version"] == OLDEST
+    assert f"ARG PYTHON_VERSION={OLDEST}\n" in (ROOT / "ops/Containerfile").read_text()
+
+
+def test_the_newest_python_is_tested():
+    assert f"NEWEST_PYTHON ?= python{VERSIONS[-1]}\n" in (ROOT / "Makefile").read_text()
+
+
 def test_the_workflow_builds_a_wheel_for_each_python():
     assert SETTINGS["tool"]["cibuildwheel"]["build"] == [f"cp{each.replace('.', '')}-*" for each in VERSIONS]
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize("version", [VERSIONS[0], VERSIONS[-1]])
-def test_the_compiled_book_passes_its_tests_on_the_oldest_and_the_newest_python(version, tmp_path):
-    python = PYTHONS / version / "bin/python"
-    if not python.exists():
-        pytest.skip(f"Python {version} is not installed: tests/install.sh pythons installs it")
-    compile_copy(tmp_path, python)
-    check_book(tmp_path, python, os.environ)

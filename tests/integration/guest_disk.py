@@ -5,6 +5,8 @@ The blocks run in a chroot, because commands are slow under emulation.  They ena
 
 import os
 import subprocess
+import sys
+from pathlib import Path
 
 from page_machines import PATH
 from tests.docs.page_blocks import ROOT, blocks_of
@@ -12,6 +14,8 @@ from tests.docs.page_blocks import ROOT, blocks_of
 #: Where ``tests/install.sh guest`` puts Debian's files and its kernel.
 DEBIAN = ROOT / "build/guest/root"
 KERNEL = ROOT / "build/guest/vmlinuz"
+#: Debian's Python is too old, so the guest gets a copy of this one, in the same place.
+PYTHON = Path(sys.executable).resolve()
 CHECKOUT = "srv/checkout"
 VERSION = {"$(git describe --always)": "today"}
 ONE_NODE = {"10.0.0.1:50051,10.0.0.2:50051,10.0.0.3:50051": "127.0.0.1:50051"}
@@ -34,7 +38,7 @@ FailureAction=poweroff
 [Service]
 WorkingDirectory=/{CHECKOUT}
 Environment=PYTHONPATH=tests/support
-ExecStart=/usr/bin/python3 -B tests/integration/guest_trader.py
+ExecStart={PYTHON} -B tests/integration/guest_trader.py
 StandardOutput=file:/dev/ttyS1
 StandardError=journal
 
@@ -64,8 +68,13 @@ def install_program(root):
     """Run ``make install`` with this machine's tools and network, into the guest's /opt.  pip writes the bytecode."""
     block = block_with("make install").changed(VERSION | {"web,postgres,kafka,data": "web"})
     prefix, make, *_ = block.text.splitlines()
-    variables = {"PATH": PATH, "PYTHON": "/usr/bin/python3", "PYTHONPATH": "", "MATCHENGINE_COMPILE": "1"}
-    command = ["unshare", "--mount", "bash", "-euc", f"mount --bind {root}/opt /opt\n{prefix}\n{make}"]
+    subprocess.run(["cp", "-a", "--parents", PYTHON.parents[1], root], check=True)
+    variables = {"PATH": PATH, "PYTHON": str(PYTHON), "PYTHONPATH": "", "MATCHENGINE_COMPILE": "1"}
+    (root / "opt/matchengine").mkdir()
+    # The overlay gives the mount a place, and hides no compiler that is in this machine's /opt.
+    overlay = f"mount -t overlay -o lowerdir={root}/opt:/opt none /opt"
+    mount = f"mount --bind {root}/opt/matchengine /opt/matchengine"
+    command = ["unshare", "--mount", "bash", "-euc", f"{overlay}\n{mount}\n{prefix}\n{make}"]
     subprocess.run(command, cwd=root / CHECKOUT, env=os.environ | variables, umask=0o022, check=True)
 
 

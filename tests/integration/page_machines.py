@@ -1,10 +1,9 @@
 """Machines on one network, for the blocks of a page.
 
-Each has namespaces of its own for network, mounts and processes, and its own /etc, /usr and /var over those of this
-machine, where nothing of it stays.  All share one /opt, so that a version is built once.
+Each has namespaces of its own for network, mounts and processes, and its own /etc, /opt, /usr and /var over those of
+this machine, where nothing of it stays.  All share one /opt/matchengine, so that a version is built once.
 """
 
-import ctypes
 import os
 import shutil
 import socket
@@ -14,15 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-CLONE_NEWNET = 0x40000000
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 BOOT = f"""
 mount -t tmpfs -o mode=755 none /run
-for directory in /etc /usr /var; do
+for directory in /etc /opt /usr /var; do
     mkdir -p /run/upper$directory /run/overlay$directory
     mount -t overlay -o lowerdir=$directory,upperdir=/run/upper$directory,workdir=/run/overlay$directory none $directory
 done
-mount --bind ../opt /opt
+mount --bind --mkdir ../opt /opt/matchengine
 echo '#!{sys.executable} -I' | cat - {Path(__file__).with_name("page_systemctl.py")} >/run/systemctl
 install /run/systemctl /usr/local/bin/
 """
@@ -48,7 +46,7 @@ class Namespaces:
 
         def enter():
             with open(f"{self.files}/net") as network:
-                assert ctypes.CDLL(None).setns(network.fileno(), CLONE_NEWNET) == 0
+                os.setns(network, os.CLONE_NEWNET)
 
         return ThreadPoolExecutor(1, initializer=enter)
 

@@ -18,7 +18,6 @@ from collections import defaultdict
 from pathlib import Path
 
 UNITS = Path(os.environ["UNITS"])
-CLONE_NEWNS = 0x20000
 ALLOW, REFUSE = 0x7FFF0000, 0x50000 | errno.EPERM
 
 
@@ -48,13 +47,13 @@ def confine(settings):
         allowed = allowed - calls if line.startswith("~") else allowed | calls
     user = pwd.getpwnam(settings["User"])
     assert (settings["ProtectSystem"], settings["PrivateTmp"]) == ("strict", "yes")
-    assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0
+    os.unshare(os.CLONE_NEWNS)
     state = f"/var/lib/{settings['StateDirectory']}"
     mounts = f"""
         install -d -m {settings["StateDirectoryMode"]} -o {user.pw_uid} -g {user.pw_gid} {state}
         mount --bind {state} {state}
         mount -t tmpfs none /tmp
-        for directory in / /etc /opt /usr /var /run; do mount -o remount,bind,ro $directory; done"""
+        for directory in / /etc /opt /opt/matchengine /usr /var /run; do mount -o remount,bind,ro $directory; done"""
     subprocess.run(["sh", "-ec", mounts], check=True)
     os.chdir(settings["WorkingDirectory"] or "/")
     os.umask(int(settings["UMask"], 8))

@@ -1,6 +1,6 @@
 """A network namespace in which nginx and the gateways have the ports of ``ops/nginx.conf``."""
 
-import ctypes
+import os
 import shutil
 import subprocess
 import sys
@@ -13,7 +13,6 @@ import pytest
 from matchengine.util import system
 
 ROOT = Path(__file__).parents[2]
-CLONE_NEWNET = 0x40000000
 HERE, MEMBER, CLIENT, PROMETHEUS = "10.0.0.1", "10.0.0.2", "10.0.1.7", "10.0.2.1"
 STRANGERS = [f"192.0.2.{number}" for number in range(1, 5)]
 WEB_PORTS = (8080, 8082)
@@ -24,7 +23,7 @@ def in_namespace(scenario):
     """Run ``scenario(stack)`` on a thread with a network of its own, which the processes that it starts share."""
 
     def run():
-        assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+        os.unshare(os.CLONE_NEWNET)
         addresses = "".join(f"address add {host} dev lo\n" for host in (HERE, MEMBER, CLIENT, PROMETHEUS, *STRANGERS))
         subprocess.run(["ip", "-batch", "-"], input=f"link set lo up\n{addresses}", text=True, check=True)
         with ExitStack() as stack:

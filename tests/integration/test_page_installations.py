@@ -103,7 +103,7 @@ def test_an_installation_from_git_starts_an_exchange_at_which_the_bot_buys(reade
     # The example's ports may be in use here, and its past would take long without the kernel.
     edits = 's/^past.*/past = "1m"/; s/127.0.0.1"/127.0.0.1:0"/; /^.venue.$/a port = 0'
     smaller = f"matchengine init crypto crypto.toml && sed -i '{edits}' crypto.toml"
-    sources = {"git+URL": f"git+{checkout.as_uri()}", "--python 3.13": f"--python {sys.executable}"}
+    sources = {"git+URL": f"git+{checkout.as_uri()}", "--python 3.14": f"--python {sys.executable}"}
     changes = sources | {"matchengine up": f"{smaller}\nexec matchengine up crypto.toml --json"}
     tools = tmp_path / "tools"
     tools.mkdir()

@@ -21,6 +21,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 WINDOWS_PYTHON = ROOT / "build/wine/python"
 ARM_PYTHON = ROOT / "build/qemu/python"
+PYTHON = "python" + (ROOT / ".python-version").read_text().strip()
 WINE = HERE / "wine.sh"
 #: Where Debian's package has the C library for ARM.
 ARM_SYSTEM = "/usr/aarch64-linux-gnu"
@@ -245,8 +246,8 @@ def test_the_kernel_tells_on_arm_what_was_released(tmp_path):
     require("qemu", ARM_PYTHON, "qemu-aarch64", "aarch64-linux-gnu-gcc")
     packages = tmp_path / "packages"
     install(build_wheel(tmp_path), packages)
-    headers = ARM_PYTHON / "include/python3.13"
+    headers = ARM_PYTHON / "include" / PYTHON
     cross_compile(tmp_path, packages, compiler="aarch64-linux-gnu-gcc", headers=headers, suffix=".so")
-    python = ["qemu-aarch64", "-L", ARM_SYSTEM, "-E", f"PYTHONPATH={packages}", ARM_PYTHON / "bin/python3.13"]
+    python = ["qemu-aarch64", "-L", ARM_SYSTEM, "-E", f"PYTHONPATH={packages}", ARM_PYTHON / "bin" / PYTHON]
     # Only some, because emulation is slow.
     check_digests(python, KERNEL_HISTORIES[::4])

@@ -22,7 +22,7 @@ from tiers import ci, nightly
 ROOT = Path(__file__).resolve().parents[3]
 #: Of this checkout, also where another one is installed.
 SOURCES = str(ROOT / "src")
-PYTHONS = ROOT / "build/pythons"
+NEWEST_PYTHON = ROOT / "build/newest/bin/python"
 PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(Plan(5, 6000), traced=True).trace)"
 
 
@@ -65,11 +65,10 @@ def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("version", ["3.12", "3.13", "3.14", "3.15"])
-def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
-    if not (PYTHONS / ".installed").exists():
-        pytest.skip("the other Pythons are not installed: tests/install.sh pythons installs them")
-    assert trace_hash(PYTHONS / version / "bin/python") == trace_hash()
+def test_a_seed_is_the_same_run_on_the_newest_python() -> None:
+    if not NEWEST_PYTHON.exists():
+        pytest.skip("the newest Python has no environment: tests/install.sh newest-python makes it")
+    assert trace_hash(NEWEST_PYTHON) == trace_hash()
 
 
 @pytest.mark.ci
