@@ -28,6 +28,7 @@ from matchengine.replication.host.run_node import READY, tell_manager
 from matchengine.replication.server.founding import serving_founding
 from matchengine.replication.storage.data_dir import is_used, owner_of
 from matchengine.replication.storage.files import OsFileSystem
+from matchengine.util.work_in_flight import wait_until_done
 
 logger = logging.getLogger(__name__)
 
@@ -71,7 +72,7 @@ class Join:
             removing = asyncio.create_task(self._until_done(partial(self._remove_predecessor, node_id)))
             founding = asyncio.create_task(must_found.wait())
             try:
-                done, _ = await asyncio.wait((removing, founding), return_when=asyncio.FIRST_COMPLETED)
+                done, _ = await wait_until_done((removing, founding), return_when=asyncio.FIRST_COMPLETED)
             finally:
                 removing.cancel()
                 founding.cancel()

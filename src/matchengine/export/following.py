@@ -14,6 +14,7 @@ import msgspec
 
 from matchengine.errors import GapError, HistoryChangedError
 from matchengine.export.rows import accepted_slices
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.reader import ExchangeReader
@@ -62,7 +63,7 @@ class _ReadAhead:
 
     async def peek(self, timeout_s: float | None = None) -> LogEntries | None:
         """The next element; None at the end of the stream, or after the timeout."""
-        await asyncio.wait([self._reading], timeout=timeout_s)
+        await wait_until_done([self._reading], timeout_s=timeout_s)
         return self._reading.result() if self._reading.done() else None
 
     async def aclose(self) -> None:

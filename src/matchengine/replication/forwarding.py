@@ -19,6 +19,7 @@ from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.util.link_timeout import transfer_s
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub
 
@@ -186,7 +187,7 @@ class Forwarder:
         task = asyncio.create_task(work)
         try:
             while not task.done() and self._node.leader_address == leader:
-                await asyncio.wait([task], timeout=_POLL_S)
+                await wait_until_done([task], timeout_s=_POLL_S)
             # gRPC cancels the calls of a channel that is closed, as when the node stops.
             if not task.done() or task.cancelled():
                 raise lost

@@ -31,6 +31,7 @@ from matchengine.up.secret_files import protect_secrets
 from matchengine.up.venue_file.contest import contest_warnings
 from matchengine.up.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.up.venue_file.plan import apply, keys_of, plan
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
@@ -89,7 +90,7 @@ class DeclaredVenue:
 
     async def wait(self) -> None:
         """Wait until the venue fails, and raise the cause."""
-        failed, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
+        failed, _ = await wait_until_done(self._tasks, return_when=asyncio.FIRST_COMPLETED)
         failed.pop().result()
 
     def check_tasks(self) -> None:

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
+from matchengine.util.work_in_flight import wait_until_done
+
 
 class Closable(Protocol):
     """What has to be closed."""
@@ -46,7 +48,7 @@ async def shield[T](work: Awaitable[T], given_up: Callable[[], object] = lambda:
     except asyncio.CancelledError:
         given_up()
         if not future.done():
-            await asyncio.wait([future])
+            await wait_until_done([future])
         raise
 
 

@@ -3,10 +3,13 @@
 An exception refers to the frames that it has passed, and a task keeps its exception.  Often one of those frames refers
 to the task again, so only the collector would free them.  That is too late for a gRPC call, which keeps its connection
 open for as long as the call exists, even after its channel is closed.
+
+``asyncio.wait`` and ``asyncio.as_completed`` keep the waiting task in their own frames, so every task that is cancelled
+in them is such a cycle.  Use :func:`wait_until_done` and :func:`as_completed` instead; ruff checks that.
 """
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterable, Iterator
 from typing import Any
 
 
@@ -27,6 +30,26 @@ def _drop_cancellation(task: asyncio.Task[Any]) -> None:
         task.exception()
     except asyncio.CancelledError as error:
         drop_frames(error)
+
+
+async def wait_until_done[F: asyncio.Future[Any]](
+    futures: Iterable[F], *, timeout_s: float | None = None, return_when: str = asyncio.ALL_COMPLETED
+) -> tuple[set[F], set[F]]:
+    """The futures that are done, and the others; see ``asyncio.wait``."""
+    return await _without_inner_frames(asyncio.wait(futures, timeout=timeout_s, return_when=return_when))
+
+
+def as_completed[T](futures: Iterable[asyncio.Future[T]]) -> Iterator[Awaitable[T]]:
+    """The results in the order in which they come; see ``asyncio.as_completed``."""
+    return map(_without_inner_frames, asyncio.as_completed(futures))
+
+
+async def _without_inner_frames[T](work: Awaitable[T]) -> T:
+    try:
+        return await work
+    except asyncio.CancelledError as error:
+        drop_frames(error)
+        raise
 
 
 class WorkInFlight:

@@ -32,6 +32,7 @@ from matchengine.up.running import open_venue
 from matchengine.up.venue_file.model import VenueFile
 from matchengine.util import interruptible, system
 from matchengine.util.scratch import scratch_path
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STDERR: Final = 2
@@ -121,7 +122,7 @@ async def _first(*jobs: Coroutine[Any, Any, object]) -> None:
     """Run jobs until one of them ends, and raise its error."""
     tasks = [asyncio.create_task(job) for job in jobs]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await wait_until_done(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for task in tasks:
             task.cancel()

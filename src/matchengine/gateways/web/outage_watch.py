@@ -16,6 +16,7 @@ from matchengine.gateways.web.server import outcome
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import LeaderFinder, parse_addresses
 from matchengine.util.monitoring_port import READY_TIMEOUT_S
+from matchengine.util.work_in_flight import wait_until_done
 
 #: Between two searches for the leader.
 _PAUSE_S: Final = 1.0
@@ -41,7 +42,7 @@ class OutageWatch:
         finally:
             outcome.logger.removeFilter(self._is_news)
             watching.cancel()
-            await asyncio.wait([watching])
+            await wait_until_done([watching])
             await self._channels.close()
 
     async def why_not_ready(self) -> str:

@@ -27,6 +27,7 @@ from matchengine.replication.auth.expiry import end_in_pem
 from matchengine.replication.config import check_address
 from matchengine.util import system
 from matchengine.util.bind_errors import bind_failure
+from matchengine.util.work_in_flight import wait_until_done
 
 logger = logging.getLogger(__name__)
 
@@ -104,7 +105,7 @@ async def serving(
                 application.close_sockets()
     finally:
         keeping.cancel()
-        await asyncio.wait([keeping])
+        await wait_until_done([keeping])
         await gateway.close()
 
 

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from matchengine.errors import MatchEngineError, StoppedError
 from matchengine.replication.client.pace import Pace, TooLateError
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
+from matchengine.util.work_in_flight import wait_until_done
 
 #: This many batches leave without waiting for more calls, so the client can read one answer while the cluster executes
 #: another.
@@ -160,7 +161,7 @@ class Batcher[C: Call[Any]]:
         if tasks := [*self._in_flight]:
             for task in tasks:
                 task.cancel()
-            await asyncio.wait(tasks)
+            await wait_until_done(tasks)
 
     # --- when a batch leaves ---------------------------------------------------------------
 

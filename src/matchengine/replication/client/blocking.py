@@ -27,6 +27,7 @@ from matchengine.util.collector import is_collecting, watch_collector
 from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.locks import Lock
 from matchengine.util.real_time import keep_real_time
+from matchengine.util.work_in_flight import wait_until_done
 
 
 class BlockingClient[X: AbstractAsyncContextManager[Any]]:
@@ -256,7 +257,7 @@ class BlockingClient[X: AbstractAsyncContextManager[Any]]:
             if step is not None and not step.done():  # after Ctrl-C; a running generator cannot be closed
                 if not step.cancelling():  # a second cancellation would interrupt its cleanup
                     step.cancel()
-                await asyncio.wait([step])
+                await wait_until_done([step])
             await elements.aclose()
 
         try:

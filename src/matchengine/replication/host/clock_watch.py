@@ -28,6 +28,7 @@ from matchengine.replication.replica.clock_comparison import (
     offset_text,
 )
 from matchengine.replication.sessions import SessionMachine
+from matchengine.util.work_in_flight import as_completed
 from matchengine.v1.cluster_pb2 import Checksum, ReadClockRequest
 from matchengine.v1.cluster_pb2_grpc import PeerStub
 
@@ -163,7 +164,7 @@ class ClockWatch:
         others = [server for server in configuration.servers if server.id in voters and server.id != own_id]
         asking = [asyncio.create_task(self._ask(server, answers, checksums, is_urgent)) for server in others]
         try:
-            for answered in asyncio.as_completed(asking):
+            for answered in as_completed(asking):
                 await answered
                 if is_urgent and (found := self._judge(voters, answers)) and found.has_majority:
                     break  # a voter that hangs must not delay a new leader

@@ -18,6 +18,7 @@ from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.host.member_classes import Contact, contact_with
 from matchengine.replication.host.peer_calls import LocalMember, ask_levels
 from matchengine.replication.raft.types import Server, ServerId
+from matchengine.util.work_in_flight import as_completed
 
 logger = logging.getLogger(__name__)
 
@@ -153,7 +154,7 @@ class FirstContact:
         contacts: dict[ServerId, Contact] = {}
         asking = [asyncio.create_task(self._ask(server, contacts)) for server in servers]
         try:
-            for answered in asyncio.as_completed(asking):
+            for answered in as_completed(asking):
                 await answered
                 if any(map(_vouches, contacts.values())):
                     break

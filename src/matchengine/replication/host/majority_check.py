@@ -18,6 +18,7 @@ from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Server
 from matchengine.replication.transport.grpc_endpoints import peer_channel
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
@@ -42,7 +43,7 @@ async def require_majority(node: LocalMember, change: ChangeMembership) -> None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(WAIT_S):
                 while len(voters) - len(absent) < majority:
-                    await asyncio.wait([each for each in asking if not each.done()], return_when="FIRST_COMPLETED")
+                    await wait_until_done([each for each in asking if not each.done()], return_when="FIRST_COMPLETED")
                 return
     finally:
         for task in asking:

@@ -23,6 +23,7 @@ from matchengine.replication.raft.types import Index, Server, ServerId
 from matchengine.replication.transport.peer_links import PeerLinks
 from matchengine.replication.transport.pending import BROKEN, is_timeout, raise_if_cancelled
 from matchengine.util.link_timeout import LinkTimeout
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import (
     ReadClockResponse,
     ReadIndexRequest,
@@ -222,7 +223,7 @@ class LeaderReader:
         self._is_closed = True
         self.follow("")
         while self._questions:
-            await asyncio.wait(self._questions)
+            await wait_until_done(self._questions)
 
 
 class Announcement(msgspec.Struct, frozen=True):

@@ -12,6 +12,7 @@ from typing import Final
 from matchengine.replication.host.peer_calls import LocalMember, ask_snapshot_turn
 from matchengine.replication.raft.nearness import Contender, choose_successor
 from matchengine.replication.raft.types import Server, ServerId
+from matchengine.util.work_in_flight import as_completed
 from matchengine.v1.cluster_pb2 import SnapshotTurnRequest
 
 #: A follower's read takes a round trip to the leader, one from there to a majority, and up to two for the entries.
@@ -36,7 +37,7 @@ async def find_successor(node: LocalMember, voters: Collection[ServerId]) -> Ser
     }
     asking = [asyncio.create_task(_ask(node, server)) for server in servers if server.id in voters]
     try:
-        for answered in asyncio.as_completed(asking):
+        for answered in as_completed(asking):
             contender = await answered
             contenders[contender.id] = contender
             successor = choose_successor(contenders.values())

@@ -8,6 +8,7 @@ from typing import Any, Final
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError
 from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.replication.raft.proposals import RefusalReason
+from matchengine.util.work_in_flight import wait_until_done
 
 MAX_OPERATIONS: Final = 1024
 TOKEN_LIFETIME_S: Final = 600.0
@@ -45,7 +46,7 @@ class Operations:
         if token not in self._running:
             raise NotFoundError(f"operation_token: {token[:_SHOWN]!r} is unknown; it was forgotten or has expired")
         task = self._running[token][1]
-        await asyncio.wait([task])
+        await wait_until_done([task])
         return _result(task)
 
     def forget(self, token: str) -> None:

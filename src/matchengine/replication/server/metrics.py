@@ -25,6 +25,7 @@ from matchengine.replication.raft.status import PeerStatus
 from matchengine.replication.raft.types import Role
 from matchengine.util import system
 from matchengine.util.metric_families import counters, durations, family, page_of
+from matchengine.util.work_in_flight import wait_until_done
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.backend import EngineStatus, LogFigures
@@ -97,7 +98,7 @@ class _Directory:
         """Bytes of the directory and free bytes; nothing from a disk that does not answer."""
         if self._probe is None:
             self._probe = asyncio.ensure_future(asyncio.to_thread(_sizes, self._path))
-        done, _ = await asyncio.wait([self._probe], timeout=_TIMEOUT_S)
+        done, _ = await wait_until_done([self._probe], timeout_s=_TIMEOUT_S)
         if not done:
             return []
         probe, self._probe = self._probe, None

@@ -15,6 +15,7 @@ from matchengine.replication.ingress.request_stream import RequestStream, messag
 from matchengine.replication.server.checks import unparsable
 from matchengine.replication.server.errors import abort
 from matchengine.replication.transport.bundles import BundledStream, BundleError
+from matchengine.util.work_in_flight import wait_until_done
 
 
 async def answer_stream[Q: CommandRequest, R](
@@ -59,4 +60,4 @@ async def _run[Q: CommandRequest, R](stream: RequestStream[Q, R]) -> None:
     finally:
         reader.cancel()
         stream.abandon()  # before the wait, during which the call may be cancelled
-        await asyncio.wait([reader])
+        await wait_until_done([reader])

@@ -20,6 +20,7 @@ from matchengine.replication.transport.pending import (
 )
 from matchengine.replication.transport.wire import WireError, encode_append_entries
 from matchengine.util.link_timeout import LinkTimeout
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
@@ -78,7 +79,7 @@ class Appender:
     async def close(self) -> None:
         """End the stream and report all waiting requests as unanswered."""
         self._task.cancel()
-        await asyncio.wait((self._task,))
+        await wait_until_done((self._task,))
         if self._deadline_timer is not None:
             self._deadline_timer.cancel()
         self._give_up()
@@ -113,13 +114,13 @@ class Appender:
         stream = self._stream = self._stub.AppendEntriesPipeline()
         tasks = (self._loop.create_task(self._read(stream)), self._loop.create_task(self._write(stream)))
         try:
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            await wait_until_done(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
             self._stream = None
             stream.cancel()
             for task in tasks:
                 task.cancel()
-            await asyncio.wait(tasks)
+            await wait_until_done(tasks)
             self._give_up()
 
     async def _write(self, stream: Any) -> None:

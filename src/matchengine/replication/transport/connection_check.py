@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 import grpc
 
 from matchengine.replication.transport.renewed_channel import RenewedChannel
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
@@ -74,7 +75,7 @@ class ConnectionCheck:
         """Cancel a running check, and close the connection that it has dialed."""
         self._is_closed = True
         if self._task is not None and self._task.cancel():
-            await asyncio.wait([self._task])
+            await wait_until_done([self._task])
         # The traceback of the cancelled task refers to its probe, whose call would keep the connection open.
         self._task = None
 
@@ -94,7 +95,7 @@ class ConnectionCheck:
         self._has_served = False
         probe = asyncio.create_task(_is_answered(self._channel.newest))
         try:
-            await asyncio.wait([probe], timeout=_SILENT_S)
+            await wait_until_done([probe], timeout_s=_SILENT_S)
             turn = _turns.setdefault((asyncio.get_running_loop(), self._address), asyncio.Semaphore(_MAX_DIALING))
             async with turn:
                 return probe.result() if probe.done() else await self._dial_beside(probe)
@@ -109,10 +110,10 @@ class ConnectionCheck:
         spare = self._channel.make()
         new_probe = asyncio.create_task(_is_answered(spare))
         try:
-            await asyncio.wait([old_probe, new_probe], timeout=_DIAL_S, return_when=asyncio.FIRST_COMPLETED)
+            await wait_until_done([old_probe, new_probe], timeout_s=_DIAL_S, return_when=asyncio.FIRST_COMPLETED)
             is_node_alive = new_probe.done() and new_probe.result()
             if is_node_alive:
-                await asyncio.wait([old_probe], timeout=_GRACE_S)
+                await wait_until_done([old_probe], timeout_s=_GRACE_S)
             if old_probe.done():
                 return old_probe.result()
             if self._has_served:

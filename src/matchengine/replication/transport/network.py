@@ -41,6 +41,7 @@ from matchengine.replication.transport.wire import (
     make_header,
 )
 from matchengine.util.link_timeout import LinkTimeout
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
@@ -99,7 +100,7 @@ class GrpcNetwork:
         for server_id in list(self._peers):
             self._retire(server_id)
         if self._closing:
-            await asyncio.wait(self._closing)
+            await wait_until_done(self._closing)
 
     def _peer(self, to: Server) -> _Peer:
         link = self._links.to(to)
@@ -194,7 +195,7 @@ class _Peer:
         await self._appender.close()
         await self._heartbeats.close()
         if self._calls:
-            await asyncio.wait(self._calls)
+            await wait_until_done(self._calls)
 
     def _send_small(self, pending: Pending) -> None:
         if len(self._calls) >= _MAX_CALLS:

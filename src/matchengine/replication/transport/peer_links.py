@@ -14,6 +14,7 @@ from matchengine.replication.raft.types import Server, ServerId
 from matchengine.replication.transport.connection_check import ConnectionCheck
 from matchengine.replication.transport.grpc_endpoints import peer_channel
 from matchengine.replication.transport.renewed_channel import RenewedChannel
+from matchengine.util.work_in_flight import wait_until_done
 
 
 class PeerLink:
@@ -84,4 +85,4 @@ class PeerLinks:
         self._used.clear()
         self.close_unused()
         if self._closing:
-            await asyncio.wait(self._closing)
+            await wait_until_done(self._closing)

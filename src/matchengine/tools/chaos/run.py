@@ -60,6 +60,7 @@ from matchengine.tools.chaos.routes import Routes
 from matchengine.tools.chaos.schedule import LANES, FaultKind, Lane
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress, depth, query_order
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.journal_repair import UNREAD_BYTES
@@ -634,6 +635,6 @@ async def _cancel(*tasks: asyncio.Task[None]) -> None:
 
 async def _first_end(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Wait until a task ends; raise its error."""
-    done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    done, _ = await wait_until_done(tasks, return_when=asyncio.FIRST_COMPLETED)
     for task in done:
         task.result()

@@ -46,6 +46,7 @@ from matchengine.tools.chaos.call_history import (
 )
 from matchengine.tools.chaos.grants import GrantChanges, is_refused
 from matchengine.tools.chaos.pace import pace
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.fee_warnings import collect_fee_warnings
@@ -273,7 +274,7 @@ class Trader:
         if self._restart.is_set():
             await self._crash(client, reader)
         elif self._in_flight:
-            await asyncio.wait(self._in_flight, timeout=4 * _TIMEOUT_S)
+            await wait_until_done(self._in_flight, timeout_s=4 * _TIMEOUT_S)
 
     async def _crash(self, client: ExchangeClient, reader: ExchangeReader) -> None:
         """Leave with batches in flight, whose outcome stays unknown."""
@@ -424,7 +425,7 @@ class Trader:
             return
         restart = asyncio.create_task(self._restart.wait())
         waits: set[asyncio.Future[Any]] = {future, restart}
-        await asyncio.wait(waits, timeout=_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
+        await wait_until_done(waits, timeout_s=_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
         restart.cancel()
         if future.done() and not future.cancelled():
             future.result()

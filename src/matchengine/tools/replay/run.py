@@ -19,6 +19,7 @@ from matchengine.readers.recordings.workload import INSTRUMENT_NUMBER, BookRow, 
 from matchengine.tools.replay.comparison import book_differences
 from matchengine.tools.replay.plan import IN_FLIGHT_AT_KILL, Aim, ReplayPlan, Stretch
 from matchengine.tools.replay.recorded_answers import RecordedAnswer
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.exchange_pb2 import Level, SubmitResponse
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
@@ -96,7 +97,7 @@ class ClusterRun:
         watchdog = asyncio.create_task(self._watchdog())
         sending = asyncio.create_task(self._send())
         try:
-            await asyncio.wait((watchdog, sending), return_when=asyncio.FIRST_COMPLETED)
+            await wait_until_done((watchdog, sending), return_when=asyncio.FIRST_COMPLETED)
             (watchdog if watchdog.done() else sending).result()
             seconds = sending.result()
         finally:

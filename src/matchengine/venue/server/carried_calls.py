@@ -26,6 +26,7 @@ from matchengine.replication.server.checks import check_numbering, unparsable
 from matchengine.replication.server.sessions import wire_status
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.util.answers import head, size_of, whole
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.translation import refusal
 
@@ -177,7 +178,7 @@ class CarryingStream:
         serving = loop.create_task(self._serve(request, proposed))
         either: list[asyncio.Future[Any]] = [proposed, serving]
         try:
-            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+            await wait_until_done(either, return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
             serving.cancel()
             raise
@@ -239,7 +240,7 @@ async def _answer(
     request: pb.SubmitRequest, serving: asyncio.Task[pb.CallResult], pending: asyncio.Future[Outcome]
 ) -> Outcome:
     """The response to a call that this leader has proposed.  An earlier leader may have refused it."""
-    await asyncio.wait([serving])
+    await wait_until_done([serving])
     outcome = await pending
     reply = decode_answer(outcome.result)
     if _is_without_effect(reply):

@@ -21,6 +21,7 @@ from aiohttp.abc import AbstractStreamWriter
 
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.binance_sockets import PING_INTERVAL_S, PROXY_PING, SocketRules
+from matchengine.util.work_in_flight import wait_until_done
 
 #: What waits for one client: as much as the answers have for which it can ask at once.
 _MAX_BYTES: Final = 16 * 1024 * 1024
@@ -130,12 +131,12 @@ class WebConnection(ABC):
 
     async def _until_ended(self) -> None:
         try:
-            await asyncio.wait(self._directions)
+            await wait_until_done(self._directions)
         except asyncio.CancelledError:
             self.stop()
             for task in self._tasks:
                 task.cancel()
-            await asyncio.wait(self._directions, timeout=_LAST_WORDS_S)
+            await wait_until_done(self._directions, timeout_s=_LAST_WORDS_S)
             raise
 
     def begin(self, answering: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

@@ -18,6 +18,7 @@ from aiohttp.http import HttpProcessingError
 from matchengine.gateways.web.server.limits import MAX_CONNECTIONS, MINUTE_S, IntervalCounts, client_at
 from matchengine.gateways.web.server.outcome import BUSY, STOPPED, json_response
 from matchengine.replication.auth.handshakes import Handshakes
+from matchengine.util.work_in_flight import wait_until_done
 
 _OF_CLIENTS: Final = (HttpProcessingError, ConnectionError, web.RequestPayloadError)
 #: For aiohttp, but without the mistakes of clients: it would quote a malformed request, and with it its signature.
@@ -99,7 +100,7 @@ async def serving_http(
     finally:
         listener.close()
         stopping = asyncio.create_task(runner.cleanup())
-        await asyncio.wait([stopping], timeout=stop_timeout_s)
+        await wait_until_done([stopping], timeout_s=stop_timeout_s)
         for task in requests:
             task.cancel()
         await stopping

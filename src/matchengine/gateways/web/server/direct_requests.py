@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from aiohttp import web
 
 from matchengine.gateways.web.server.connection_limits import HttpConnection, HttpHandler
+from matchengine.util.work_in_flight import wait_until_done
 
 
 class DirectRequests:
@@ -25,7 +26,7 @@ class DirectRequests:
         finally:
             self._handle = None
             if self._in_flight:
-                _, late = await asyncio.wait(self._in_flight, timeout=stop_timeout_s)
+                _, late = await wait_until_done(self._in_flight, timeout_s=stop_timeout_s)
                 for task in late:
                     task.cancel()
                 await asyncio.gather(*late, return_exceptions=True)

@@ -16,6 +16,7 @@ from matchengine.replication.raft.types import Position
 from matchengine.util import system
 from matchengine.util.bind_errors import reserve
 from matchengine.util.user_files import expand_home
+from matchengine.util.work_in_flight import wait_until_done
 
 BINARY: Final = "matchengine-hashicorp"
 BINARY_VARIABLE: Final = "MATCHENGINE_HASHICORP"
@@ -55,7 +56,7 @@ def find_binary(named: str | Path | None = None) -> Path:
     if found is None:
         raise EngineError(
             f"engine 'hashicorp' needs the program {BINARY}, which was not built with this package; "
-            f"install Go 1.22 or newer (https://go.dev/doc/install), and run: {BUILD_COMMAND}"
+            f"install Go 1.27 or newer (https://go.dev/doc/install), and run: {BUILD_COMMAND}"
         )
     return Path(found)
 
@@ -119,7 +120,7 @@ class RaftProcess:
 
     async def close(self) -> None:
         """Wait for its end, and kill it after ten seconds."""
-        done, _ = await asyncio.wait([self.ended], timeout=_STOP_S)
+        done, _ = await wait_until_done([self.ended], timeout_s=_STOP_S)
         if not done:
             self._process.kill()
             await self.ended

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from matchengine.errors import StoppedError
+from matchengine.util.work_in_flight import wait_until_done
 
 
 class Opening:
@@ -48,7 +49,7 @@ class Opening:
         if self._task is not None:
             self._is_abandoned = True
             self._task.cancel()
-            await asyncio.wait([self._task])
+            await wait_until_done([self._task])
 
     def _begin(self) -> None:
         self._is_abandoned = False

@@ -17,7 +17,7 @@ import grpc
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
-from matchengine.util.work_in_flight import abandon
+from matchengine.util.work_in_flight import abandon, wait_until_done
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
 
@@ -155,7 +155,7 @@ class _Stream:
     async def close(self) -> None:
         """Cancel the stream and its reads."""
         self._end(None)
-        await asyncio.wait(self._tasks)
+        await wait_until_done(self._tasks)
 
     async def _send(self, call: Any) -> None:
         # If the stream fails, ``_receive`` gets its status and reports the error.

@@ -30,6 +30,7 @@ from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How users of github.com/Jille/grpc-multi-resolver write a list of addresses.
@@ -144,7 +145,7 @@ async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: flo
     # Diagnosing a hung node takes seconds.  Stop early if a leader appears, so that the caller can retry at once.
     tasks = [asyncio.create_task(explain()), asyncio.create_task(notice_leader())]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await wait_until_done(tasks, return_when=asyncio.FIRST_COMPLETED)
         return done.pop().result()
     finally:
         for task in tasks:
@@ -194,7 +195,7 @@ async def connect(addresses: Sequence[str], channels: Channels, timeout_s: float
     attempts = {asyncio.create_task(_reach(channels.get(address), service)): address for address in addresses}
     try:
         with waiting(addresses, channels.cluster):
-            done, _ = await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await wait_until_done(attempts, timeout_s=timeout_s, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for attempt in attempts:
             attempt.cancel()

@@ -23,7 +23,7 @@ from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.cluster_check import adopt_identity, follow_successor, learn_cluster
 from matchengine.replication.client.nodes.distances import CallTimer, Distances
 from matchengine.util import real_time
-from matchengine.util.work_in_flight import WorkInFlight
+from matchengine.util.work_in_flight import WorkInFlight, wait_until_done
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -205,7 +205,7 @@ class KnownNodes:
         """Wait for the first survey and for running probes: a new member may have data that the known nodes lack."""
         awaited = (self._probe,) if self.surveys else (self._probe, self._take_survey)
         if tasks := [task for (job, _), task in self._jobs.items() if job in awaited]:
-            await asyncio.wait(tasks)
+            await wait_until_done(tasks)
 
     async def meet(self, leader: str, timeout_s: float) -> None:
         """Learn the cluster's identity and members at once, because the ``leader`` may be the next node to fail."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: The longest pause between two polls of a node, while a client waits for a leader.
@@ -36,7 +37,7 @@ async def first_status(
                 if address not in polls:
                     polls[address] = asyncio.create_task(poll(address))
             if polls:
-                await asyncio.wait(polls.values(), timeout=MAX_PAUSE_S, return_when=asyncio.FIRST_COMPLETED)
+                await wait_until_done(polls.values(), timeout_s=MAX_PAUSE_S, return_when=asyncio.FIRST_COMPLETED)
             else:
                 await asyncio.sleep(MAX_PAUSE_S)
             for address in [address for address, task in polls.items() if task.done()]:
