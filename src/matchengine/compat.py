@@ -9,6 +9,7 @@ import contextlib
 import inspect
 import sys
 import warnings
+from annotationlib import Format
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial, wraps
 from importlib import import_module
@@ -553,7 +554,7 @@ def workload_command(workload: Any) -> Callable[..., bytes]:
     """The method ``command`` of a simulator's workload, which takes ``known`` even if it was written without."""
     command: Callable[..., bytes] = workload.command
     try:
-        inspect.signature(command).bind("chance", "client", "number", "known")
+        inspect.signature(command, annotation_format=Format.FORWARDREF).bind("chance", "client", "number", "known")
     except TypeError:
         _warn(f"{type(workload).__name__}.command(chance, client, number)", "command(chance, client, number, known)")
         return lambda chance, client, number, _known: command(chance, client, number)

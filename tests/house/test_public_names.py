@@ -40,6 +40,22 @@ NOT_EXPORTED = {
 }
 
 
+@pytest.mark.parametrize("module", PUBLIC)
+def test_public_annotations_can_be_evaluated(module):
+    """``inspect.signature`` evaluates them, so they must name nothing that only type checkers import."""
+    module = import_module(module)
+    exported = [getattr(module, name) for name in module.__all__]
+    classes = filter(inspect.isclass, exported)
+    members = [member for kind in classes for _, member in inspect.getmembers(kind) if is_public(member)]
+    signatures = [inspect.signature(each) for each in (*exported, *members) if inspect.isfunction(each)]
+    assert signatures
+
+
+def is_public(function):
+    name = getattr(function, "__name__", "")
+    return name == "__init__" or not name.startswith("_")
+
+
 def imported(source):
     """(module, name) of everything that a program imports from this package."""
     for node in ast.walk(ast.parse(source)):

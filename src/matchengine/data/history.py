@@ -7,12 +7,14 @@ raises GapError.  Any other warns if older rows are no longer kept, and raises G
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Final, TypedDict, Unpack
+from typing import Any, Final, TypedDict, Unpack
 
 import pyarrow as pa
 
 from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table
 from matchengine.errors import GapError
+from matchengine.sync import ExchangeReader
+from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.arguments import Duration, Time
 from matchengine.venue.client.columns import (
     BUSTED,
@@ -23,10 +25,6 @@ from matchengine.venue.client.columns import (
     TRADE_COLUMNS,
 )
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
-
-if TYPE_CHECKING:
-    from matchengine.sync import ExchangeReader
-    from matchengine.v1.journal_pb2 import ReportPage
 
 #: The rows of a page, and what is lacking before them.
 type _Part = tuple[pa.Table, GapError | None]

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from decimal import Decimal
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -31,12 +31,10 @@ from matchengine.readers.recordings.order_file import (
 )
 from matchengine.readers.recordings.workload import Origins, ReplayWorkload
 from matchengine.readers.table_reader import mentions
+from matchengine.sync import ExchangeClient
 from matchengine.util.column_names import leave_out
 from matchengine.util.user_files import expand_home
 from matchengine.venue.client.columns import ANSWER_COLUMNS
-
-if TYPE_CHECKING:
-    from matchengine.sync import ExchangeClient
 
 #: Commands that are sent at once.
 _BATCH: Final = 1000

@@ -7,18 +7,16 @@ market order, is null.
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
 from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 from matchengine.venue.typed_records import ReportRow, TradeRow
-
-if TYPE_CHECKING:
-    from matchengine.sync import ExchangeReader
 
 #: Digits of a decimal column.  They are enough for 20 digits before the point, and 18 after it.
 DIGITS: Final = 38

@@ -115,6 +115,13 @@ async def test_neither_restarts_nor_failures_outlast_their_leadership():
     assert (callbacks.failed_jobs, callbacks.job_restarts) == (0, 0)
 
 
+def test_the_annotations_of_a_callback_are_not_evaluated(tmp_path):
+    async def job(leading: OnlyForTypeCheckers) -> OnlyForTypeCheckers:  # noqa: F821
+        pass
+
+    assert Cluster(tmp_path, "a").make("a").on_leadership(job) is job
+
+
 def test_a_callback_without_its_parameter_is_refused_at_once(tmp_path):
     async def job():
         pass

@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import logging
 import time
+from annotationlib import Format
 from collections.abc import Callable, Coroutine
 from contextvars import Context, copy_context
 from typing import Any, Final, NamedTuple
@@ -146,7 +147,8 @@ async def _call_again(callback: _Callback) -> None:
 def _require_one_argument(callback: Callable[[bool], object]) -> None:
     """Check the signature now.  Otherwise a wrong one would stop each node only when it becomes the leader."""
     try:
-        inspect.signature(callback, follow_wrapped=False).bind(True)
+        # Evaluating the annotations would fail at a name that only type checkers import.
+        inspect.signature(callback, follow_wrapped=False, annotation_format=Format.FORWARDREF).bind(True)
     except TypeError as error:
         name = getattr(callback, "__name__", callback)
         raise TypeError(f"callback: {name} cannot be called with one argument, `leading`: {error}") from None

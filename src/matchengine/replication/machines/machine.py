@@ -531,6 +531,9 @@ def _codec_of(machine: type[Machine[Any, Any]]) -> MachineCodec[Any, Any]:
         return MachineCodec(machine)
     except NameError as error:
         raise TypeError(f"machine: {machine.__name__}: {error}; define the type at the top of its module") from error
+    except RecursionError:
+        rule = "a type alias cannot contain itself; let a Struct or a dataclass contain itself instead"
+        raise TypeError(f"machine: {machine.__name__}: {rule}") from None
 
 
 def _returns(machine: Any, result: Any) -> bool:

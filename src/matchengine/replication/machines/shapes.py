@@ -160,7 +160,7 @@ def _plain_class(kind: Any) -> Any:
 
 
 def _drops_bits(kind: type[Enum]) -> bool:
-    """True for a flag with the boundary CONFORM, which is the default in the first releases of Python 3.11."""
+    """True for a flag with the boundary CONFORM."""
     if not issubclass(kind, Flag) or not kind.__members__:
         return False
     unknown_bit = 1 << max(each.value.bit_length() for each in kind.__members__.values())

@@ -5,8 +5,11 @@ of every node (peers, status, administration, batched reads, health, reflection)
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
+import grpc
+
+from matchengine.replication.host.raft_node import AddServices, RaftNode
 from matchengine.replication.server.admin import add_admin
 from matchengine.replication.server.checks import strict
 from matchengine.replication.server.cluster import add_cluster
@@ -15,11 +18,6 @@ from matchengine.replication.server.reads import add_reads
 from matchengine.replication.server.sessions import add_sessions
 from matchengine.replication.server.standard_services import add_health, add_reflection
 from matchengine.wire import raft_transport_pb2
-
-if TYPE_CHECKING:
-    import grpc
-
-    from matchengine.replication.host.raft_node import AddServices, RaftNode
 
 #: Registered by the node itself; listed for reflection.
 _TRANSPORT: Final = raft_transport_pb2.DESCRIPTOR.services_by_name["RaftTransport"].full_name

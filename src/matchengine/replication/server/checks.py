@@ -1,18 +1,16 @@
 """Checks of a request before anything is proposed: it parses, its fields are valid, and the feature level has it."""
 
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import grpc
 
 from matchengine.errors import NotLeaderError, RefusedError
 from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.errors import abort
 from matchengine.replication.transport.strict import checked_handler
 from matchengine.replication.transport.strict import strict as strict_for
-
-if TYPE_CHECKING:
-    from matchengine.replication.host.raft_node import RaftNode
 
 
 def require_positive(field: str, value: int) -> None:
