@@ -278,8 +278,7 @@ def timeless(value):
 
 def unpack(file, folder):
     with tarfile.open(file) as packed:
-        packed.extraction_filter = getattr(tarfile, "tar_filter", None)  # from Python 3.11.4 on
-        packed.extractall(folder)
+        packed.extractall(folder, filter="tar")
 
 
 def answers(kind, folder):

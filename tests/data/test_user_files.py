@@ -4,12 +4,11 @@ import bz2
 import gzip
 import io
 import lzma
-import sys
 import tracemalloc
 import zipfile
+from compression import zstd
 
 import lz4.frame
-import pyarrow as pa
 import pytest
 
 from matchengine.export.kafka_properties import read_properties
@@ -28,11 +27,7 @@ def zipped(data, names=("a.toml", "__MACOSX/._a.toml")):
     return packed.getvalue()
 
 
-def zstd(data):
-    return pa.compress(data, "zstd", asbytes=True)
-
-
-STREAMS = [gzip.compress, bz2.compress, lzma.compress, lz4.frame.compress, zstd]
+STREAMS = [gzip.compress, bz2.compress, lzma.compress, lz4.frame.compress, zstd.compress]
 
 
 @pytest.fixture
@@ -71,13 +66,9 @@ def test_all_streams_of_a_file_are_read(saved, compress):
     assert read_bytes(saved(compress(b"one") + compress(b"two"))) == b"onetwo"
 
 
-def test_what_cannot_be_unpacked_is_named(saved, monkeypatch):
+def test_what_cannot_be_unpacked_is_named(saved):
     with pytest.raises(ValueError, match="file: is a zip archive of 2 files"):
         read_bytes(saved(zipped(b"", ["a", "b"])))
-    path = saved(zstd(b"one"))
-    monkeypatch.setitem(sys.modules, "pyarrow", None)
-    with pytest.raises(ValueError, match="file: is compressed with Zstandard"):
-        read_bytes(path)
 
 
 def test_toml_in_the_home_directory(saved, tmp_path, monkeypatch):

@@ -1,14 +1,13 @@
 """What fuzzing has found: bytes that a decoder once stumbled over, and must refuse ever since."""
 
 import struct
-import sys
 import zlib
 
 import msgspec
 from decoders import DECODERS
 
-#: Too deep for a decoder.  From Python 3.12 on, the recursion limit does not hold for compiled code.
-_DEPTH = 1500 if sys.version_info < (3, 12) else 1_000_000
+#: Too deep for a decoder.  The recursion limit does not hold for compiled code.
+_DEPTH = 1_000_000
 _DEEP = b"\x91" * _DEPTH + b"\0"
 
 

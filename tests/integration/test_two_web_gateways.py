@@ -2,7 +2,7 @@
 
 import asyncio
 import subprocess
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from functools import partial
 
 import pytest
@@ -75,17 +75,10 @@ class Bot:
                     task.result()
 
 
-async def close(exchange):
-    # Python 3.11.2 raises this when aiohttp aborts a TLS connection that is closed already.
-    with suppress(AttributeError):
-        await exchange.close()
-    await exchange.close()
-
-
 async def start_bot(stack, kind, symbol, authority):
     settings = {"apiKey": KEY, "secret": SECRET, "cafile": authority, "timeout": 60_000}
     exchange = redirect_ccxt(kind(settings | {"options": {"recvWindow": 60_000}}), URL)
-    stack.push_async_callback(close, exchange)
+    stack.push_async_callback(exchange.close)
     await exchange.load_markets()
     bot = Bot(exchange, symbol)
     for task in bot.tasks:

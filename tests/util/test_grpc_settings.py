@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from matchengine.util.grpc_settings import experiments
+from matchengine.util.grpc_settings import SETTINGS
 
 COMMAND = """
 import json, os, sys
@@ -27,10 +27,13 @@ def test_a_command_adds_the_settings_that_the_user_has_not_made(given):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GRPC_")}
     output = subprocess.check_output([sys.executable, "-c", COMMAND], env=environment | given, text=True)
     own, users = map(json.loads, output.splitlines()[-2:])
-    assert own == {"GRPC_ENABLE_FORK_SUPPORT": "0", "GRPC_EXPERIMENTS": os.environ["GRPC_EXPERIMENTS"], **given}
+    assert own == SETTINGS | given
     assert users == given
 
 
-def test_no_version_of_grpc_is_given_an_experiment_that_it_does_not_know():
-    assert experiments("1.85.1") == "-event_engine_client,-event_engine_listener"
-    assert experiments("1.86.1") == "-event_engine_client"
+@pytest.mark.ci
+def test_grpc_knows_the_experiments():
+    """It prints an error for a name that it no longer has."""
+    program = "import grpc; grpc.server(None).add_insecure_port('127.0.0.1:0')"
+    done = subprocess.run([sys.executable, "-c", program], env=os.environ | SETTINGS, capture_output=True, check=True)
+    assert done.stderr == b""

@@ -150,7 +150,7 @@ def _require_kafka(libraries: Path) -> None:
     if not any(libraries.glob("kafka_*.jar")):
         raise ValueError(f"--kafka {libraries} has no kafka_*.jar; give Apache Kafka's libs directory")
     if shutil.which("java") is None:
-        raise ClusterError("--kafka needs Java 17 or newer (Debian: default-jre-headless)")
+        raise ClusterError("--kafka needs java in PATH; install Java 25 or newer")
     with needs_extra("kafka"):
         import_module("confluent_kafka")
 

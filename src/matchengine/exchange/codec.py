@@ -14,7 +14,7 @@ import struct
 from collections.abc import Container, Iterator
 from itertools import compress, repeat, starmap
 from operator import ne
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -375,7 +375,8 @@ def split_commands(records: bytes) -> Iterator[tuple[CommandRecord, bytes]]:
         kind, side, how, *others = COMMAND.unpack_from(records, start)
         if kind != CommandType.TERMS:
             end = start + COMMAND_BYTES
-            command = CommandRecord(kind, side, how & 15, how >> 4, *(*others, attributes, conditions, futures))
+            fields: tuple[Any, ...] = (*others, attributes, conditions, futures)
+            command = CommandRecord(kind, side, how & 15, how >> 4, *fields)
             yield command, records[first:end]
             attributes = conditions = futures = None
             first = end

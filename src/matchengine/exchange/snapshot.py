@@ -340,7 +340,7 @@ class ExchangeSnapshotReader:
             has_base_fees = sum(fields[11:12])
             if has_base_fees > 1 or abs(base_fees) > (_MAX_SUM if has_base_fees else 0):
                 raise ValueError(f"snapshot: account {account} cannot have these base fees in instrument {instrument}")
-            numbers = *sums, *limits, quote_fees, sum(fields[9:10]), base_fees, bool(has_base_fees)
+            numbers: tuple[Any, ...] = *sums, *limits, quote_fees, sum(fields[9:10]), base_fees, bool(has_base_fees)
             position = Position(*numbers, *self._own_rates(account, fields[12:]))
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen

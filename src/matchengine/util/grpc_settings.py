@@ -1,6 +1,6 @@
 """The settings of gRPC in the processes of the commands.  gRPC reads them once, when it is imported.
 
-gRPC 1.80 and later move bytes by an engine of their own threads.  Without it a message on a stream
+gRPC moves bytes by an engine of its own threads.  Without it a message on a stream
 takes about a quarter less processor time (1.85.1, two processes, 100-byte messages: 132 to 142
 instead of 168 to 180 microseconds of the client's).  Commands fork only to start other programs,
 so they need no fork handlers either.
@@ -12,29 +12,21 @@ as all commands do.  Without the handlers, calls in a forked child hang.
 
 import os
 import sys
+from typing import Final
 
+SETTINGS: Final = {"GRPC_ENABLE_FORK_SUPPORT": "0", "GRPC_EXPERIMENTS": "-event_engine_client"}
 #: The variables that :func:`tune_grpc` has added to the environment.
 _added: set[str] = set()
-
-
-def experiments(grpc_version: str) -> str:
-    """What to switch off; gRPC prints an error for a name that a version no longer has."""
-    major, minor = map(int, grpc_version.split(".")[:2])
-    return "-event_engine_client,-event_engine_listener" if (major, minor) < (1, 86) else "-event_engine_client"
 
 
 def tune_grpc() -> None:
     """Make the settings that the environment does not have yet, unless gRPC has read it already."""
     if "grpc" in sys.modules:
         return
-    before = set(os.environ)
-    os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
-    if "GRPC_EXPERIMENTS" not in os.environ:
-        # Processes that this one starts have the variable, and need not read the metadata.
-        from importlib.metadata import version  # noqa: PLC0415 - it takes a tenth of the start of a command
-
-        os.environ["GRPC_EXPERIMENTS"] = experiments(version("grpcio"))
-    _added.update(os.environ.keys() - before)
+    for name, value in SETTINGS.items():
+        if name not in os.environ:
+            os.environ[name] = value
+            _added.add(name)
 
 
 def users_environment() -> dict[str, str]:

@@ -14,12 +14,11 @@ import tomllib
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from functools import partial
 from typing import IO, Any, Final
 
 import lz4.frame
-
-from matchengine.util.extras import MissingExtraError, needs_extra
 
 #: Limit on a file in memory; a trading day of a busy stock has about 100 MiB.
 MAX_BYTES = 2 * 1024 * 1024 * 1024
@@ -32,9 +31,9 @@ _DECOMPRESSORS: Final[dict[bytes, Callable[[], Any]]] = {
     b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, memlimit=256 * 1024 * 1024),
     b"BZh": bz2.BZ2Decompressor,
     b"\x04\x22\x4d\x18": lz4.frame.LZ4FrameDecompressor,
+    b"\x28\xb5\x2f\xfd": zstd.ZstdDecompressor,
 }
 _ZIP: Final = b"PK\x03\x04"
-_ZSTD: Final = b"\x28\xb5\x2f\xfd"
 
 
 def expand_home(path: str | os.PathLike[str]) -> str:
@@ -100,7 +99,7 @@ def _named(path: str | os.PathLike[str]) -> Iterator[None]:
     except OSError as error:
         raise ValueError(f"{path}: cannot be read: {error.strerror or error}") from error
     # LZ4 raises RuntimeError for damaged data, and so does zip for a password.
-    except (EOFError, RuntimeError, lzma.LZMAError, zipfile.BadZipFile, zlib.error) as error:
+    except (EOFError, RuntimeError, lzma.LZMAError, zipfile.BadZipFile, zlib.error, zstd.ZstdError) as error:
         raise ValueError(f"{path}: cannot be read: {error}") from error
     except ValueError as error:
         raise ValueError(f"{path}: {error}") from error
@@ -123,8 +122,6 @@ def _bounded(file: IO[bytes], limit: int) -> bytes:
 def _unpacked(data: bytes, limit: int) -> bytes:
     if data.startswith(_ZIP):
         return _from_zip(data, limit)
-    if data.startswith(_ZSTD):
-        return _from_zstd(data, limit)
     for magic, new_decompressor in _DECOMPRESSORS.items():
         if data.startswith(magic):
             return _from_streams(data, new_decompressor, limit)
@@ -155,12 +152,3 @@ def _from_zip(packed: bytes, limit: int) -> bytes:
             raise ValueError("consists of several zip archives; unpack them before you join them")
         with archive.open(names[0]) as file:
             return _bounded(file, limit)
-
-
-def _from_zstd(packed: bytes, limit: int) -> bytes:
-    try:
-        with needs_extra("data"):
-            import pyarrow as pa  # noqa: PLC0415 - an optional package; Python 3.11 has no Zstandard
-    except MissingExtraError as error:
-        raise ValueError(f"is compressed with Zstandard; unpack it, because {error}") from None
-    return _bounded(pa.input_stream(pa.py_buffer(packed), compression="zstd"), limit)

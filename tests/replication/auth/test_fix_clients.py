@@ -14,7 +14,7 @@ from matchengine.gateways.fix.fix_session import FixSession
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.replication.auth import expiry
-from matchengine.replication.auth.contexts import server_contexts
+from matchengine.replication.auth.contexts import possible_signers, server_contexts, trusted_by
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, TlsDirectory
 from matchengine.replication.auth.identity import AccessRole, Identity
 
@@ -137,3 +137,28 @@ async def test_a_client_is_logged_out_when_its_authority_is_retired(
         assert await log_on(server.sockets[0].getsockname(), listener, tom, "tom") == "A"
     last = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
     assert ("authority was retired" in last.get(58)) == is_logged_out
+
+
+def served_connection(server_context, client_context, session=None):
+    """Both ends of a connection in memory, after their handshake."""
+    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+    server = server_context.wrap_bio(up, down, server_side=True)
+    client = client_context.wrap_bio(down, up, server_hostname="127.0.0.1", session=session)
+    for end in (client, server) * 3:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return server, client
+
+
+def test_a_resumed_session_may_depend_on_every_authority(authority_module, tmp_path):
+    first = authority_module.found_authority(tmp_path / "certs", 30)
+    authority = authority_module.found_authority(first.directory, 30, renew=True)
+    tom = TlsDirectory(authority.issue(Identity(AccessRole.TRADER, "tom"), (), 30)).current.client_context
+    tom.maximum_version = ssl.TLSVersion.TLSv1_2
+    listener = authority.issue(Identity(AccessRole.VIEWER, "gateway"), ("127.0.0.1",), 30)
+    gateway = TlsDirectory(listener).current.server_context
+
+    served, client = served_connection(gateway, tom)
+    resumed, _ = served_connection(gateway, tom, client.session)
+    assert resumed.session_reused
+    assert possible_signers(served) < possible_signers(resumed) == trusted_by(gateway)

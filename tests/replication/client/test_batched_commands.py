@@ -183,9 +183,9 @@ async def test_closing_ends_the_calls_in_flight_and_those_that_wait(client):
 
 
 async def test_a_batch_that_fails_at_once_holds_up_no_others(client):
-    """From Python 3.12 on, an eager task lets the batch fail even before its creation returns."""
+    """An eager task lets the batch fail even before its creation returns."""
     await client.close()
-    asyncio.get_running_loop().set_task_factory(getattr(asyncio, "eager_task_factory", None))
+    asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
     try:
         for _ in range(3):
             with pytest.raises(StoppedError):

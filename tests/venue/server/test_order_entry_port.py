@@ -362,7 +362,7 @@ async def test_a_node_that_stops_sends_its_clients_to_another(open_desk):
 
 
 async def test_a_connection_that_was_accepted_when_the_port_stops_is_dropped(open_desk, monkeypatch):
-    """Nothing would watch it any more, and from Python 3.12 on a server waits for its connections."""
+    """Nothing would watch it any more, and a server waits for its connections."""
     stops, dropped = [], []
 
     class Late(order_entry_port._Client):

@@ -22,7 +22,7 @@ FOR_CLOSE: Final = FLOATING + TimeInForce.AT_THE_CLOSE
 #: 100 % in basis points, the unit in which a stop trails by percentage.
 WHOLE_PRICE: Final = 10_000
 
-# On Python 3.11, looking up an enum member takes ten times as long as a global, and every command uses these often.
+# Looking up an enum member takes longer than a global, and every command uses these often.
 BUY: Final = int(Side.BUY)
 SELL: Final = int(Side.SELL)
 NO_REASON: Final = Reason.NONE

@@ -29,13 +29,11 @@ def trusted_by(context: ssl.SSLContext) -> frozenset[bytes]:
 def possible_signers(connection: ssl.SSLObject) -> frozenset[bytes]:
     """Those of :func:`trusted_by` on which the peer's verified certificate may depend.
 
-    Python before 3.13 does not show the chain.  So behind an intermediate authority, it may be any of them.
+    A resumed session of TLS 1.2 has no chain, so its certificate may depend on any of them.
     """
-    context = connection.context
-    issuer = (connection.getpeercert() or {}).get("issuer")
-    authorities = zip(context.get_ca_certs(), context.get_ca_certs(binary_form=True), strict=True)
-    roots = frozenset(der for fields, der in authorities if fields["subject"] == fields["issuer"] == issuer)
-    return roots or trusted_by(context)
+    trusted = trusted_by(connection.context)
+    chain = connection.get_verified_chain()
+    return trusted.intersection(chain) if chain else trusted
 
 
 def expiry_in(certificate: Mapping[str, Any] | None) -> CertificateExpiry | None:

@@ -47,7 +47,7 @@ class FrameType(IntEnum):
     ERROR = 255
 
 
-#: Aliases for the hot path: in Python 3.11, an enum member is slower to look up than a global.
+#: Aliases for the hot path: an enum member is slower to look up than a global.
 _ORDERS_TYPE: Final = FrameType.ORDERS
 _REPORTS_TYPE: Final = FrameType.REPORTS
 

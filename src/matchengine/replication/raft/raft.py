@@ -59,7 +59,7 @@ from matchengine.replication.raft.voting import answer_pre_vote, answer_vote
 __all__ = ["Raft", "Rng", "Status", "bootstrap"]
 
 
-# These are read after every event, and in Python 3.11 an enum member is several times slower to look up than a global.
+# These are read after every event, and an enum member is slower to look up than a global.
 _CANDIDATE: Final = Role.CANDIDATE
 _LEADER: Final = Role.LEADER
 

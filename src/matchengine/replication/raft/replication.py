@@ -16,7 +16,7 @@ from matchengine.replication.raft.types import SnapshotMeta
 #: allowed, so that one lost call does not look like a failed leader.  The limit keeps calls to a dead server from
 #: piling up.
 MAX_HEARTBEATS = 8
-# These are read on hot paths, and in Python 3.11 an enum member is slower to look up than a global.
+# These are read on hot paths, and an enum member is slower to look up than a global.
 _REPLICATE: Final = Mode.REPLICATE
 _SINGLE: Final = SearchPhase.SINGLE
 _EXHAUSTED: Final = SearchPhase.EXHAUSTED

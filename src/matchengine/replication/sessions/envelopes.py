@@ -100,8 +100,8 @@ class SessionStatus(IntEnum):
     KEY_USED = 15
 
 
-#: This alias and ``_STATUSES`` are for the hot path.  In Python 3.11, looking up an enum member by name is slow, and
-#: finding one by value is slower.
+#: This alias and ``_STATUSES`` are for the hot path.  Looking up an enum member by name is slower than a global,
+#: and finding one by value is slower still.
 SESSION_OK: Final = SessionStatus.OK
 _COMPRESSED_START: Final = bytes((VERSION, EnvelopeKind.COMPRESSED_COMMAND))
 _STATUSES: Final = {status.value: status for status in SessionStatus}

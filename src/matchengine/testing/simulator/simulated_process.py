@@ -39,7 +39,7 @@ from matchengine.venue.journal_keeper import JournalKeeper
 
 #: Small, so that the log has many segments and every one of its seams is passed often.
 SEGMENT_BYTES: Final = 16 * 1024
-# Asked with every tick: to look an enum's member up costs Python 3.11 several times as much as a global.
+# It is read with every tick, and an enum member is slower to look up than a global.
 _LEADER: Final = Role.LEADER
 #: One command in this many is executed in this number of steps.
 _LONG_EVERY: Final = 5

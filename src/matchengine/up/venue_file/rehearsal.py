@@ -97,7 +97,8 @@ class Rehearsal:
         self._require_room()
         asset = funding.find_asset(self._engine, "asset", terms["asset"])
         brackets = [BracketEntry(*each)._asdict() for each in terms.get("brackets", DEFAULT_BRACKETS)]
-        given = futures_pb2.ContractTerms(**{"funding_hours": 8} | terms | {"brackets": brackets})
+        fields: dict[str, Any] = {"funding_hours": 8} | terms | {"brackets": brackets}
+        given = futures_pb2.ContractTerms(**fields)
         listing = pack_listing(unpack_definition(pack_instrument(symbol, tick, lot)), parse_terms(given, asset))
         _, reason = unpack_listed(self._engine.execute(listing, 0))
         if (needed := amount_decimals(tick, lot)) > asset.decimals:

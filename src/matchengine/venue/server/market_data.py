@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc
 
@@ -156,7 +156,7 @@ class MarketDataService(MarketDataServicer):
         if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.
             return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
-        state = {field: getattr(report, field) for field in ORDER_STATE} | {"index": index}
+        state: dict[str, Any] = {field: getattr(report, field) for field in ORDER_STATE} | {"index": index}
         return pb.OrderResponse(last_report=report.message(), **state)
 
     @unary

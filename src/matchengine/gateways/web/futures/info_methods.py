@@ -231,7 +231,7 @@ async def continuous_candles(futures: Futures, call: Call) -> list[list[Any]]:
 async def mark_candles(futures: Futures, call: Call, name: str = "symbol") -> list[list[Any]]:
     """The candles that a venue has recorded of a mark from files, or else those of the last price without volumes."""
     traded = await candles(futures, call, name)
-    rows = [[*row[:_VOLUME], "0", row[_CLOSE_TIME], "0", 0, "0", "0", "0"] for row in traded]
+    rows: list[list[Any]] = [[*row[:_VOLUME], "0", row[_CLOSE_TIME], "0", 0, "0", "0", "0"] for row in traded]
     if directory := futures.server.settings.mark_directory:
         history = MarkHistory(directory, await futures.market_data.ever_listed(call.parameters.text(name)))
         recorded = await asyncio.to_thread(history.candles, [range(row[0], row[_CLOSE_TIME] + 1) for row in rows])
