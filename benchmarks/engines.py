@@ -13,9 +13,14 @@ from benchmarks.releases import THIS, Release
 _PASS = str(flow.ROOT / "benchmarks" / "engine_pass.py")
 _DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
 _JARS = flow.ROOT / "build" / "exchange-core"
-#: exchange-core's libraries were written for Java 8, and reach into these packages.
+#: exchange-core's libraries reach into these packages.
 _OPENED = ("java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch", "jdk.internal.misc", "jdk.internal.ref")
-_JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each}=ALL-UNNAMED" for each in _OPENED))
+_PERMISSIONS = (
+    "--enable-native-access=ALL-UNNAMED",
+    "--sun-misc-unsafe-memory-access=allow",
+    *(f"--add-opens=java.base/{each}=ALL-UNNAMED" for each in _OPENED),
+)
+_JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *_PERMISSIONS)
 
 
 async def speed(plan: Plan) -> Rows:

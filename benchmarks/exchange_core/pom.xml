@@ -15,6 +15,19 @@
       <artifactId>exchange-core</artifactId>
       <version>0.5.3</version>
     </dependency>
+    <!-- The version that exchange-core names does not start on Java 25. -->
+    <dependency>
+      <groupId>net.openhft</groupId>
+      <artifactId>chronicle-wire</artifactId>
+      <version>2026.7</version>
+      <exclusions>
+        <!-- It would report each use over the network. -->
+        <exclusion>
+          <groupId>net.openhft</groupId>
+          <artifactId>chronicle-analytics</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
     <!-- Without a logger, exchange-core prints a warning. -->
     <dependency>
       <groupId>org.slf4j</groupId>
