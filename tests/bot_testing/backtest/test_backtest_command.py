@@ -1,34 +1,33 @@
 """Unedited bots run through candles, or are told why they cannot."""
 
-import csv
 import json
-import math
 import os
 import re
-import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
+from tests.bot_testing.backtest.running import (
+    BOTS,
+    CANDLES,
+    FIRST_S,
+    FOR_AN_HOUR,
+    MINUTES,
+    START_S,
+    backtest,
+    price_at,
+    read_fills,
+    write_candles,
+)
+from tests.bot_testing.bot_pythons import ENVIRONMENTS, OURS, VERSIONS, require_python
 
 from missing import require_packages
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
-BOTS = Path(__file__).parent / "bots"
-ENVIRONMENTS = Path(__file__).parents[3] / "build" / "bots"
 FREQTRADES_PYTHON = ENVIRONMENTS / "freqtrade" / "bin" / "python"
-#: Only loopback is there, and all processes end with the first.
-SANDBOX = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
-WITH_LOOPBACK = ("sh", "-c", 'ip link set lo up && "$@"', "sh")
-#: 2024-03-01 05:00.  Two hours of the eight are the past, so a funding comes an hour after the start.
-FIRST_S = 1_709_269_200
-START_S = FIRST_S + 7200
-MINUTES = 480
-CANDLES = "BTCUSDT-1m-2024-03.csv"
-FOR_AN_HOUR = (CANDLES, "--until=2024-03-01T08:00")
 #: What the bots of ``run_text`` begin with.
 PRELUDE = """import asyncio, json, os, queue, socket, threading, time, urllib.request
 def send(url, method="GET", **fields):
@@ -42,40 +41,17 @@ def buy(quantity="0.001"):
 """
 
 
-def price_at(minute):
-    return round(60_000 + 900 * math.sin(minute / 100) + 80 * math.sin(minute / 7))
-
-
 @pytest.fixture(autouse=True)
 def in_own_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_candles(MINUTES)
 
 
-@pytest.fixture(params=["ours", *(pytest.param(each, marks=pytest.mark.nightly) for each in ("3.9", "3.15"))])
+@pytest.fixture(params=VERSIONS)
 def bots_python(request):
-    if request.param == "ours":
+    if request.param == OURS:
         require_packages("httpx", "requests", "websocket", "websockets")
-        return sys.executable
-    python = ENVIRONMENTS / f"python{request.param}" / "bin" / "python"
-    if not python.exists():
-        pytest.skip(f"Python {request.param} is not installed: tests/install.sh bot-pythons installs it")
-    return python
-
-
-def write_candles(minutes, name=CANDLES):
-    with open(name, "w") as file:
-        for minute in range(minutes):
-            ends = price_at(minute), price_at(minute + 1)
-            print(FIRST_S + 60 * minute, ends[0], max(ends) + 5, min(ends) - 5, ends[1], 10, sep=",", file=file)
-
-
-def backtest(*command, options=(CANDLES,), timeout_s=60, exit_code=0, launcher=()):
-    words = ["backtest", *options, "--json", f"--timeout={timeout_s}", "--", *command]
-    program = [*SANDBOX, *WITH_LOOPBACK, *launcher, sys.executable, "-m", "matchengine.cli.main", *words]
-    run = subprocess.run(program, capture_output=True, text=True, timeout=600, check=False)
-    assert run.returncode == exit_code, run.stderr[-5000:]
-    return run
+    return require_python(request.param)
 
 
 def run_bot(name, library, **settings):
@@ -86,10 +62,6 @@ def run_bot(name, library, **settings):
 def run_text(text, **settings):
     Path("bot.py").write_text(f"{PRELUDE}{text}\n")
     return backtest(sys.executable, "bot.py", **settings)
-
-
-def read_fills():
-    return list(csv.DictReader(Path("backtest/fills.csv").read_text().splitlines()))
 
 
 def all_output(run):
@@ -189,7 +161,7 @@ def test_a_futures_bot_pays_funding_and_is_liquidated():
 
 
 def test_each_kind_of_wait_takes_its_time(bots_python):
-    assert "21 waits took their time" in backtest(bots_python, BOTS / "every_wait.py").stderr
+    assert "22 waits took their time" in backtest(bots_python, BOTS / "every_wait.py").stderr
 
 
 def test_the_clock_keeps_what_a_real_one_guarantees():
@@ -418,6 +390,8 @@ def test_a_bot_that_computes_is_shown_and_may_finish():
     [
         ("while True: pass", "bot.py:10: while True"),
         ("input('Sure?')", "standard input"),
+        ("os.timerfd_create(time.CLOCK_MONOTONIC)", "keep the computer's time"),
+        ("from concurrent import interpreters; interpreters.create()", "a second interpreter"),
         ("threading.Event().wait()", "all of the bot's threads wait"),
         ("buy(); time.sleep(1); buy(); os.wait() if os.fork() else time.sleep(1e6)", "several processes"),
     ],

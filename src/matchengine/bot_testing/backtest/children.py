@@ -30,18 +30,35 @@ class Children:
         self.has_unwatched = False
 
     def look_at(self, parent: int, served: Collection[int] = (), trader: int = 0) -> int:
-        """What the descendants of a process do.  The ``served`` ones are at work even asleep, as they wait for us."""
+        """What the descendants of a process do.  The ``served`` ones are at work even asleep, as they wait for us.
+
+        The work of the ``trader`` does not count, because a launcher waits for all its other descendants.
+        """
         found = _activities(parent)
-        has_worked = found != self._last.pop(parent, None)
+        last = self._last.pop(parent, {})
         if not found:
             return ABSENT
         self._last[parent] = found
         self.has_unwatched = psutil.WINDOWS
-        can_run = has_worked or any(each.is_runnable or pid in served for pid, each in found.items())
+        workers = _without(trader, found)
+        has_worked = workers != _without(trader, last)
+        can_run = has_worked or any(each.is_runnable or pid in served for pid, each in workers.items())
         if not can_run and trader not in found:
             return IDLE
         time.sleep(_SAMPLE_S)
-        return TRADING if trader in found else WORKING
+        return WORKING if can_run else TRADING
+
+
+def is_descendant(process: int, ancestor: int) -> bool:
+    """False if the process has ended."""
+    try:
+        return any(each.pid == ancestor for each in psutil.Process(process).parents())
+    except psutil.Error:
+        return False
+
+
+def _without(process: int, activities: dict[int, _Activity]) -> dict[int, _Activity]:
+    return {pid: each for pid, each in activities.items() if pid != process}
 
 
 def _is_console_host(process: psutil.Process) -> bool:

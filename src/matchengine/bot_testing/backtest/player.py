@@ -3,15 +3,15 @@
 import asyncio
 import os
 import socket
-import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
+from queue import Empty, SimpleQueue
 from typing import Final
 
-from matchengine.bot_testing.backtest.children import Children
-from matchengine.bot_testing.backtest.inside.link import CHILDREN, REQUEST, RESPONSE, WORKING, Advanced
+from matchengine.bot_testing.backtest.children import Children, is_descendant
+from matchengine.bot_testing.backtest.inside.link import CHILDREN, FOLLOW, REQUEST, RESPONSE, WORKING, Advanced
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.stepped_venue import SteppedVenue
 from matchengine.bot_testing.backtest.stream_schedule import StreamSchedule
@@ -53,8 +53,8 @@ class Player:
         #: Held during each step.
         self._stepping = asyncio.Lock()
         self._is_paused = False
-        #: Set when a link has ended, or has reached the end of the backtest.
-        self._news = threading.Event()
+        #: Gets an item when a link has ended, or has reached the end.  Ctrl-C could leave the lock of an Event held.
+        self._news: SimpleQueue[None] = SimpleQueue()
         self._failure: Exception | None = None
         self.now_ms = market.start_ms
         self._began_s = time.monotonic()
@@ -63,13 +63,16 @@ class Player:
 
     def wait(self, timeout_s: float) -> None:
         """Let the bot play until there is news, or for this long.  InputError if a second process moves the market."""
-        self._news.wait(timeout_s)
-        self._news.clear()
+        with suppress(Empty):
+            self._news.get(timeout=timeout_s)
         if self._failure is not None:
             raise self._failure
 
     def let_launchers_finish(self, bot: int, timeout_s: float) -> None:
-        """The market has ended, but a launcher trails it, and may yet start a second trader.  InputError if it does."""
+        """The market has ended, but a launcher trails it, and may yet start a second trader.
+
+        Raises InputError if it does, or if its processes are still at work after ``timeout_s``.
+        """
         processes = Children()
         is_at_work = self._trading_process != bot
         if is_at_work:
@@ -78,6 +81,11 @@ class Player:
         while is_at_work and time.monotonic() < deadline_s:
             is_at_work = processes.look_at(os.getpid(), self._asking.copy()) == WORKING
             self.wait(0)
+        if is_at_work:
+            raise InputError(
+                f"one of its processes is still at work {timeout_s} s after the market's end, and may yet trade. "
+                "Start the program that trades directly, or raise --timeout."
+            )
 
     def pause(self) -> None:
         """Return when the market stands.  The bot gets no more responses, so it stands too."""
@@ -127,24 +135,29 @@ class Player:
         finally:
             self._links.remove(link)
             writer.close()
-            self._news.set()
+            self._news.put(None)
 
     async def _answer(self, request: bytes, writer: asyncio.StreamWriter) -> None:
         kind, process, time_ms = REQUEST.unpack(request)
         if kind == CHILDREN:
-            response = await self._children_of(process)
-        else:
-            async with self._stepping:
-                if self._is_paused:
-                    return
-                response = await self._advance_for(process, time_ms)
+            # Even at the end: a launcher that stood still could not start the second trader for which it is refused.
+            writer.write(RESPONSE.pack(*await self._children_of(process)))
+            return
+        if kind == FOLLOW and not self._is_worker_of_trader(process):
+            writer.write(RESPONSE.pack(0, 0))
+            return
+        async with self._stepping:
+            if self._is_paused:
+                return
+            if kind != FOLLOW:
+                self._require_only_trader(process)
+            streams = await self._step(max(time_ms, self.now_ms))
+            response = Advanced(self.now_ms, self._schedule.next_event_ms(streams, self.now_ms))
         # At the end the bot gets no response, so it stands still until the results are collected.
-        # A launcher first learns of the end, so that its remaining timers ring.
-        known_ms = time_ms if kind == CHILDREN else self.now_ms
-        if known_ms < self._market.end_ms:
+        if self.now_ms < self._market.end_ms:
             writer.write(RESPONSE.pack(*response))
         else:
-            self._news.set()
+            self._news.put(None)
 
     async def _children_of(self, process: int) -> tuple[int, int]:
         """What its descendants do, and how far another process has moved the market."""
@@ -158,12 +171,14 @@ class Player:
             self._asking.discard(process)
         return status, 0 if trader in (0, process) else self.now_ms
 
-    async def _advance_for(self, process: int, goal_ms: int) -> Advanced:
+    def _is_worker_of_trader(self, process: int) -> bool:
+        """The trader's time stands while its descendants work, so only their requests have an exact time."""
+        return bool(self._trading_process) and is_descendant(process, self._trading_process)
+
+    def _require_only_trader(self, process: int) -> None:
         if self._trading_process not in (0, process):
             raise InputError(_SEVERAL_PROCESSES)
         self._trading_process = process
-        streams = await self._step(goal_ms)
-        return Advanced(self.now_ms, self._schedule.next_event_ms(streams, self.now_ms))
 
     async def _step(self, goal_ms: int) -> set[str]:
         """Returns the streams that the bot follows."""

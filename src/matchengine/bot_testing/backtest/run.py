@@ -254,8 +254,7 @@ class _Run:
     def _follow(self, bot: subprocess.Popen[bytes]) -> Ending:
         while self._player.now_ms < self._market.end_ms:
             exit_code = bot.poll()
-            if self._refusal_file.exists() and (cause := self._refusal_file.read_text(encoding="utf-8")):
-                raise InputError(cause)
+            self._require_no_refusal()
             if exit_code:
                 return Ending(f"the bot has crashed with exit code {exit_code}", has_crashed=True)
             if exit_code == 0:
@@ -267,9 +266,14 @@ class _Run:
                 self._advise_early()
             self._player.wait(_POLL_S)
         self._player.let_launchers_finish(bot.pid, self._settings.timeout_s)
+        self._require_no_refusal()
         return _REACHED_END
 
     # --- what has gone wrong ---------------------------------------------------------------
+
+    def _require_no_refusal(self) -> None:
+        if self._refusal_file.exists() and (cause := self._refusal_file.read_text(encoding="utf-8")):
+            raise InputError(cause)
 
     def _require_binance(self) -> None:
         for target in self._confinement.connections().blocked:

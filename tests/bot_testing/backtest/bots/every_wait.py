@@ -10,6 +10,7 @@ import datetime as dt
 import logging
 import multiprocessing
 import multiprocessing.dummy
+import os
 import queue
 import sched
 import select
@@ -155,6 +156,17 @@ def sockets():
         assert one.recv(1) == b"x"
 
 
+@takes(5)
+def thread_that_reads_a_pipe():
+    source, sink = os.pipe()
+    later(5, os.write, sink, b"x")
+    with ThreadPoolExecutor(1) as pool:
+        if hasattr(os, "readinto"):
+            assert pool.submit(os.readinto, source, bytearray(1)).result() == 1
+        else:
+            assert pool.submit(os.read, source, 1).result() == b"x"
+
+
 @takes(12)
 def own_server():
     def serve():
@@ -238,7 +250,7 @@ def lock_that_the_clock_does_not_know():
     lock.acquire()
 
 
-if __name__ == "__main__":
+def main():
     chosen = [each for each in WAITS if each[0].__name__ not in sys.argv]
     for wait, seconds in chosen:
         print(wait.__name__)
@@ -248,3 +260,7 @@ if __name__ == "__main__":
         late_ms = round((time.time() - began - seconds) * 1000)
         assert late_ms in (range(1, 10) if seconds else [0]), (wait.__name__, late_ms)
     print(len(chosen), "waits took their time")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,7 +1,8 @@
 """The market's time inside the bot.
 
 Rules of this file.  The venue catches up with the bot's clock before the bot sends anything, and at each event of a
-stream.  Only a read may find the venue earlier in the same second.
+stream.  Only a read may find the venue earlier in the same second.  A worker has the time of the ancestor that
+moves the market, and may send requests at that time.  To reach any later time, it has to move the market itself.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class MarketClock:
         self._venue_ms = 0
         with open(settings.time_file, "r+b") as file:
             self._shared = mmap.mmap(file.fileno(), SHARED_TIME.size)
-        self.now_ms: int = SHARED_TIME.unpack(self._shared)[0]
+        self.now_ms: int = self.bots_ms()
         #: 0 while the bot follows no stream.
         self.next_event_ms = 0
         self.has_ended = False
@@ -40,6 +41,10 @@ class MarketClock:
         #: Gets the milliseconds by which the clock has moved.
         self.on_moved: Callable[[int], None] = lambda _: None
         self.on_ended: Callable[[], None] = lambda: None
+
+    def bots_ms(self) -> int:
+        """The time of the process that moves the market."""
+        return int(SHARED_TIME.unpack(self._shared)[0])
 
     def monotonic_ns(self) -> int:
         """The time for ``time.monotonic_ns``."""
@@ -57,29 +62,47 @@ class MarketClock:
         self.before_move()
         self.on_moved(time_ms - self.now_ms)
         self.now_ms = time_ms
-        if not self._link.is_worker() and not self._link.others_ms:
-            SHARED_TIME.pack_into(self._shared, 0, time_ms)
-        if time_ms >= min(self._settings.end_ms, max(self._venue_ms, self._link.others_ms) + _MAX_LAG_MS):
+        is_trailing = bool(self._link.others_ms)
+        must_take_over = self._link.is_worker() and not is_trailing
+        is_far_ahead = time_ms >= min(self._settings.end_ms, max(self._venue_ms, self._link.others_ms) + _MAX_LAG_MS)
+        if must_take_over or is_far_ahead:
             self.settle()
+        if not is_trailing:
+            SHARED_TIME.pack_into(self._shared, 0, time_ms)
 
     def follow_bot(self) -> None:
         """Bring a worker's clock up to the bot's, which has moved on while the worker waited for work."""
-        behind_ms = SHARED_TIME.unpack(self._shared)[0] - self.now_ms
+        behind_ms = self.bots_ms() - self.now_ms
         if behind_ms > 0:
             self.on_moved(behind_ms)
             self.now_ms += behind_ms
-            # The bot moves the venue through that time, and only one process may.
-            self._venue_ms += behind_ms
 
     def catch_up(self) -> None:
         """Bring the venue to the bot's time."""
+        self._follow_ancestor()
         if self._venue_ms < self.now_ms:
             self.settle()
 
     def catch_up_for_read(self) -> None:
         """Bring the venue into the bot's second.  A client's pauses between its reads then cost no advances."""
+        self._follow_ancestor()
         if self._venue_ms // 1000 < self.now_ms // 1000:
             self.settle()
+
+    def catch_up_at_exit(self) -> None:
+        """The market lasts as long as the process that moves it."""
+        if self._link.has_advanced:
+            self.catch_up()
+
+    def _follow_ancestor(self) -> None:
+        if not self._link.is_worker():
+            return
+        self.follow_bot()
+        while self._venue_ms < self.now_ms == self.bots_ms():
+            venue_ms = self._link.follow(self.now_ms)
+            if not venue_ms:
+                return
+            self._venue_ms = venue_ms
 
     def settle(self) -> None:
         """Return when the venue has the bot's time, and has sent all events."""

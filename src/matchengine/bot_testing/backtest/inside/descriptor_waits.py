@@ -14,7 +14,8 @@ from collections.abc import Callable, Iterable
 from importlib import import_module
 from typing import Any, Final
 
-from .traffic import POLL_IN, Inbox, Traffic, really_readable
+from .real_waits import POLL_IN, really_readable
+from .traffic import Inbox, Traffic
 from .turns import ThreadTurns
 from .wrapping import Original, wrap
 
@@ -56,6 +57,8 @@ class DescriptorWaits:
         else:
             # First, because the next module keeps the function that it finds at its import.
             wrap(os, "read", self._read)
+            if hasattr(os, "readinto"):  # from Python 3.14 on
+                wrap(os, "readinto", self._read)
             wrap(import_module("multiprocessing.connection"), "wait", self._wait_for_connections)
 
     # --- several descriptors ---------------------------------------------------------------
@@ -79,9 +82,12 @@ class DescriptorWaits:
         if may_wait and not events:
             if self._is_for_child(readers):
                 return poll(timeout_s)
-            self._traffic.wait_for_other_programs(readers)
-            self._turns.wait(ready, timeout_s)
-            events = ready()
+            if timeout_s is None and self._is_for_other_process(readers):
+                events = poll(None)
+            else:
+                self._traffic.wait_for_other_programs(readers)
+                self._turns.wait(ready, timeout_s)
+                events = ready()
         for descriptor, found in events.items():
             if found & read_event:
                 self._traffic.note_readable(descriptor)
@@ -91,6 +97,14 @@ class DescriptorWaits:
         """Whether the main thread waits only for pipes, as a launcher and the workers of a pool do."""
         are_files = all(self._traffic.socket_at(each) is None for each in readers)
         return bool(readers) and are_files and _is_main_thread() and all(map(_is_pipe, readers))
+
+    def _is_for_other_process(self, readers: list[int]) -> bool:
+        """Whether only another process can end the wait, as in a fork server.
+
+        Such a worker has to wake at once.  Between two looks it would seem idle, and time would move without its work.
+        """
+        inboxes = [self._traffic.inbox_of(self._traffic.socket_at(each)) for each in readers]
+        return self._turns.has_nothing_ahead() and not any(inboxes)
 
     def _select_of_selector(self, select: Original, selector: selectors.BaseSelector, timeout: Any = None) -> Any:
         def poll(timeout_s: float | None) -> dict[int, int]:
@@ -188,10 +202,10 @@ class DescriptorWaits:
             self._turns.wait(pipe.poll)
         return recv(pipe)
 
-    def _read(self, read: Original, descriptor: int, size: int) -> Any:
+    def _read(self, read: Original, descriptor: int, size_or_buffer: Any) -> Any:
         if not _is_main_thread() and _is_blocking_pipe(descriptor):
             self._turns.wait(lambda: really_readable([descriptor], 0))
-        return read(descriptor, size)
+        return read(descriptor, size_or_buffer)
 
 
 class _PollObject:

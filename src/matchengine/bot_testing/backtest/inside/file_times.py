@@ -87,6 +87,7 @@ class FileTimes:
                 if original in functions:
                     functions.add(getattr(os, name))
         renew_stat_of_pathlib()
+        _hide_statx()
 
     # --- using -----------------------------------------------------------------------------
 
@@ -238,6 +239,12 @@ class FileTimes:
         if key not in self._told or self._told[key][0] != disk_ns:
             self._told[key] = disk_ns, self._clock.now_ms
         return self._told[key][1]
+
+
+def _hide_statx() -> None:
+    """It would show the computer's dates.  Only some builds of Python 3.15 have it, so its callers can do without."""
+    if vars(os).pop("statx", None):
+        vars(os)["__all__"].remove("statx")
 
 
 class _Proxy:

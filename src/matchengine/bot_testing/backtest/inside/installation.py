@@ -8,11 +8,9 @@ import json
 import os
 import random
 import signal
-import subprocess
 import sys
 import time
 import warnings
-from _thread import start_new_thread
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
@@ -26,7 +24,8 @@ from .file_times import FileTimes
 from .library_clocks import set_numpy_clock, set_sqlite_clock
 from .link import LINK_VARIABLE, ClockSettings, Link
 from .polling import Polling
-from .private_names import wrap_process_starts
+from .private_names import is_main_interpreter
+from .processes import Processes
 from .threads import Threads
 from .traffic import Traffic
 from .turns import ThreadTurns, never
@@ -39,6 +38,11 @@ def install() -> None:
     """Replace the waits and the clocks, and start the watchdog."""
     settings = ClockSettings(*json.loads(os.environ[LINK_VARIABLE]))
     link = Link(settings)
+    if not is_main_interpreter():
+        link.refuse(
+            "it starts a second interpreter in its process, which the market's clock cannot follow. "
+            "Use a pool of threads or of processes in place of concurrent.interpreters or InterpreterPoolExecutor."
+        )
     clock = MarketClock(settings, link)
     polling = Polling(clock)
     traffic = Traffic(settings, clock, link, polling)
@@ -54,6 +58,9 @@ def install() -> None:
         elif polling.must_yield():
             turns.yield_turn()
 
+    def watch() -> None:
+        Watchdog(clock, link, traffic, turns, settings.timeout_s).run()
+
     # First, because each later import may make locks.
     install_waits(turns, on_read)
     turns.alarm.install()
@@ -61,15 +68,15 @@ def install() -> None:
     traffic.install(turns.takes_turns)
     DescriptorWaits(traffic, turns).install()
     _replace_clocks(clock, link, on_read)
-    _follow_processes(clock, link, turns)
+    atexit.register(clock.catch_up_at_exit)
     FileTimes(settings, clock, link).install()
     _seed_chance(settings.seed)
     _refuse_compiled_clients(link)
+    _refuse_timers_of_system(link)
     if _has_no_input():
         sys.stdin = io.TextIOWrapper(SilentConsole(link, turns), encoding="utf-8")
     _prepare_ending(clock, turns)
-    # Without `threading`, so that the bot does not find it among its own threads.
-    start_new_thread(Watchdog(clock, link, traffic, turns, settings.timeout_s).run, ())
+    Processes(link, turns, settings.seed, watch).install()
 
 
 def _seed_chance(seed: int) -> None:
@@ -96,6 +103,14 @@ def _refuse_compiled_clients(link: Link) -> None:
     import_module("matchengine_inside.compiled_clients").watch_imports(refuse)
 
 
+def _refuse_timers_of_system(link: Link) -> None:
+    def refuse(*_: object, **__: object) -> None:
+        link.refuse("it calls os.timerfd_create, whose timers keep the computer's time. Use time.sleep or asyncio.")
+
+    if hasattr(os, "timerfd_create"):  # on Linux, from Python 3.13 on
+        wrap(os, "timerfd_create", refuse)
+
+
 def _has_no_input() -> bool:
     """False in a process to which the bot sends input itself."""
     return os.path.samestat(os.fstat(0), os.stat(os.devnull))
@@ -114,8 +129,11 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
         import time_machine  # noqa: PLC0415 - the bot's environment may lack it
     except ImportError:
         link.refuse(f"its Python lacks the package that sets its clock: {sys.executable} -m pip install time-machine")
-    traveller = time_machine.travel(clock.now_ms / 1000, tick=False).start()
+    # A worker may begin at any millisecond, which a float would not keep exactly.
+    seconds, rest_ms = divmod(clock.now_ms, 1000)
+    traveller = time_machine.travel(seconds, tick=False).start()
     clock.on_moved = lambda moved_ms: traveller.shift(timedelta(milliseconds=moved_ms))
+    clock.on_moved(rest_ms)
     wrap(traveller, "time_ns", wall_clock_ns)
     # Not earlier: time-machine 2 writes into the C structure of whatever `time.monotonic` is.
     for name in ("monotonic", "perf_counter"):
@@ -129,28 +147,6 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
     after_import = import_module("matchengine_inside.hooks").after_import
     after_import("sqlite3.dbapi2", partial(set_sqlite_clock, clock))
     after_import("numpy", set_numpy_clock)
-
-
-def _follow_processes(clock: MarketClock, link: Link, turns: ThreadTurns) -> None:
-    def start(original: Original, /, *arguments: Any, **options: Any) -> Any:
-        started = original(*arguments, **options)
-        link.note_child()
-        return started
-
-    def begin_as_child() -> None:
-        link.reset()
-        turns.reset()
-
-    def tell_time() -> None:
-        if link.has_advanced:
-            clock.catch_up()
-
-    atexit.register(tell_time)
-    wrap(subprocess.Popen, "__init__", start)
-    wrap_process_starts(start)
-    if sys.platform != "win32":
-        # A worker that found the venue behind its own clock would have to move the market for its first request.
-        os.register_at_fork(before=tell_time, after_in_parent=link.note_child, after_in_child=begin_as_child)
 
 
 def _prepare_ending(clock: MarketClock, turns: ThreadTurns) -> None:

@@ -16,6 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
+from .real_waits import really_readable
+
 #: The guard passes each variable that begins with MATCHENGINE_BOT on to all children.
 LINK_VARIABLE: Final = "MATCHENGINE_BOT_CLOCK"
 _FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
@@ -25,9 +27,9 @@ RESPONSE: Final = struct.Struct("!qq")
 SHARED_TIME: Final = struct.Struct("q")
 #: A record of the ``starts_file``.
 START: Final = struct.Struct("!qq")
-ADVANCE: Final = 0
-CHILDREN: Final = 1
-#: What the descendants of a process do.  TRADING means that one of them moves the market.
+#: The kinds of requests: to move the market, to look at the descendants, and to bring the venue to an ancestor's time.
+ADVANCE, CHILDREN, FOLLOW = range(3)
+#: What the descendants of a process do.  TRADING means that one of them moves the market, and the others are idle.
 ABSENT, IDLE, WORKING, TRADING = range(4)
 
 
@@ -112,9 +114,19 @@ class Link:
         finally:
             self.is_advancing = False
 
+    def follow(self, time_ms: int) -> int:
+        """Bring the venue towards the bot's time; returns the venue's, or 0 unless an ancestor moves the market."""
+        self.is_advancing = True
+        try:
+            # A worker that slept here would look idle, and its ancestor would move the time.
+            venue_ms, _ = self._ask(FOLLOW, time_ms, must_spin=True) or (0, 0)
+            return venue_ms
+        finally:
+            self.is_advancing = False
+
     def note_child(self) -> None:
         """This process has started another one."""
-        self.children = max(self.children, IDLE)
+        self.children = WORKING
 
     def can_child_run(self) -> bool:
         """Whether this process has to wait for a child's work.  It does not wait for a child that trades."""
@@ -124,9 +136,19 @@ class Link:
 
     def look_at_children(self) -> None:
         """If a child works or trades, this takes a moment."""
-        self.children, self.others_ms = self._ask(CHILDREN, self.others_ms) or (ABSENT, 0)
+        self.children, self.others_ms = self._ask(CHILDREN, 0) or (ABSENT, 0)
 
-    def _ask(self, kind: int, time_ms: int) -> tuple[int, int] | None:
+    def has_other_reached_end(self) -> bool:
+        """Whether another process had moved the market to its end at the last look at the children."""
+        return self.others_ms >= self._settings.end_ms
+
+    def may_have_news(self) -> bool:
+        """False from when another process has moved the market to its end, until the backtest closes the connection."""
+        if not self.has_other_reached_end() or self._socket is None:
+            return True
+        return bool(really_readable([self._socket.fileno()], 0))
+
+    def _ask(self, kind: int, time_ms: int, *, must_spin: bool = False) -> tuple[int, int] | None:
         with self._lock:
             try:
                 if self._socket is None:
@@ -135,6 +157,8 @@ class Link:
                     self._socket.settimeout(None)
                     self._socket.connect(("127.0.0.1", self._settings.link_port))
                 _send(self._socket, REQUEST.pack(kind, os.getpid(), time_ms))
+                while must_spin and not really_readable([self._socket.fileno()], 0):
+                    pass
                 return RESPONSE.unpack(self._socket.recv(RESPONSE.size, socket.MSG_WAITALL))
             except (OSError, struct.error):
                 return None

@@ -7,6 +7,7 @@ import _thread
 import gc
 import os
 import pathlib
+import subprocess
 import sys
 import threading
 from collections.abc import Callable
@@ -42,6 +43,16 @@ def wrap_process_starts(wrapper: Original) -> None:
     for module, name in (("_posixsubprocess", "fork_exec"), ("_winapi", "CreateProcess")):
         with suppress(ImportError):
             wrap(import_module(module), name, wrapper)
+
+
+def await_children_by_sleeping() -> None:
+    """From Python 3.15 on, ``Popen.wait`` with a timeout would wait for a descriptor, and so pass the turn on."""
+    vars(subprocess).update(_CAN_USE_PIDFD_OPEN=False, _CAN_USE_KQUEUE=False)
+
+
+def is_main_interpreter() -> bool:
+    """False in an interpreter that ``concurrent.interpreters`` has created."""
+    return bool(getattr(_thread, "_is_main_interpreter", lambda: True)())
 
 
 def wrap_constructor(compiled: type, wrapper: Original) -> None:

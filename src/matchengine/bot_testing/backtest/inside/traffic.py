@@ -9,12 +9,10 @@ from __future__ import annotations
 
 import os
 import re
-import select
 import socket
 import stat
 from collections.abc import Callable, Iterable
 from importlib import import_module
-from select import select as real_select
 from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
@@ -22,9 +20,9 @@ from .clock import RESPONSE_MS, MarketClock
 from .conversations import Conversation
 from .link import ClockSettings, Link
 from .polling import Polling
+from .real_waits import really_readable
 from .wrapping import Original, wrap
 
-_real_poll: Final = getattr(select, "poll", None)
 _CHUNK_BYTES: Final = 256 * 1024
 #: Of a stream that the bot does not read, no more is taken.  The venue then treats it as any slow client.
 _MAX_UNREAD_BYTES: Final = 16 * 1024 * 1024
@@ -38,18 +36,6 @@ _OTHER_TLS: Final = (
     "it speaks TLS to Binance or a chat service without Python's module ssl, as Twisted does. "
     "Use a newer version of its client."
 )
-#: Windows has no ``poll``.
-POLL_IN: Final[int] = getattr(select, "POLLIN", 0)
-
-
-def really_readable(descriptors: list[int], timeout_s: float | None) -> list[int]:
-    """The descriptors that have something to read, after waiting up to ``timeout_s`` of real time for one."""
-    if _real_poll is None:
-        return real_select(descriptors, [], [], timeout_s)[0]
-    poll = _real_poll()  # `select` takes no descriptor above 1023
-    for each in descriptors:
-        poll.register(each, POLL_IN)
-    return [each for each, _ in poll.poll(None if timeout_s is None else timeout_s * 1000)]
 
 
 class Inbox:

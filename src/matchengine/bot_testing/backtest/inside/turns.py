@@ -153,6 +153,11 @@ class ThreadTurns:
         """Whether a wait of this thread would be in the market's time."""
         return self._own_thread() is not None
 
+    def has_nothing_ahead(self) -> bool:
+        """Whether this is a worker in which nothing can happen until another process acts."""
+        has_timers = self.alarm.due_ms is not None or bool(self._traffic.due_times())
+        return self._link.is_worker() and len(self._threads) == 1 and not has_timers
+
     def _own_thread(self) -> BotThread | None:
         thread = self._by_ident.get(get_ident())
         # A signal's handler or a finalizer may run in the middle of its thread's wait.
@@ -240,8 +245,11 @@ class ThreadTurns:
         if self._link.children == TRADING:
             # A launcher's timers must ring, since it may start more of the bot.  They trail the market's time.
             if not times or min(times) >= self._link.others_ms:
-                self._link.look_at_children()
-                return True
+                # After the market's end its threads still get their turns, since another process may wait for one.
+                may_have_news = self._link.may_have_news()
+                if may_have_news:
+                    self._link.look_at_children()
+                return may_have_news
         elif not times or any(each.is_away for each in self._threads):
             return False
         self._clock.move_to(max(self._clock.now_ms, min(times)))

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from time import sleep as real_sleep
 from typing import Any, ClassVar
 
-from .private_names import calling_module, replace_locks
+from .private_names import await_children_by_sleeping, calling_module, replace_locks
 from .turns import ThreadTurns, never
 from .wrapping import replace_everywhere, wrap
 
@@ -33,6 +33,7 @@ def install_waits(turns: ThreadTurns, on_poll: Callable[[], None]) -> None:
         turns.wait(lambda: turns.alarm.rings > rings)
 
     replace_everywhere(time.sleep, sleep)
+    await_children_by_sleeping()
     if hasattr(signal, "pause"):
         wrap(signal, "pause", pause)
     Lock.turns = turns

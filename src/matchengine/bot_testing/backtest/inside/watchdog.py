@@ -34,7 +34,7 @@ class Watchdog:
         self._traffic = traffic
         self._turns = turns
         self._timeout_s = timeout_s
-        self._progress = (0, 0, 0)
+        self._progress = (0, 0, 0, 0)
         self._stood_s = 0.0
         self._has_noticed = False
         self._turn = 0
@@ -62,8 +62,10 @@ class Watchdog:
                 self._turns.take_turn_away()
 
     def _judge_standstill(self) -> None:
-        progress = (self._clock.now_ms, self._link.others_ms, len(sys.modules))
-        stands = progress == self._progress and not self._link.is_advancing
+        # The clock of a worker that waits for work stands, while that of the bot moves.
+        progress = (self._clock.now_ms, self._clock.bots_ms(), self._link.others_ms, len(sys.modules))
+        waits_for_backtest = self._link.is_advancing or self._link.has_other_reached_end()
+        stands = progress == self._progress and not waits_for_backtest
         self._progress = progress
         self._stood_s = self._stood_s + _POLL_S if stands else 0
         if self._stood_s < min(_NOTICE_S, self._timeout_s) or self._only_serves_another_process():

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from functools import partial, wraps
+from functools import partial, update_wrapper, wraps
+from pkgutil import resolve_name
 from types import ModuleType
 from typing import Any
 
@@ -19,22 +20,31 @@ def wrap(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
     def call(*arguments: Any, **options: Any) -> Any:
         return wrapper(original, *arguments, **options)
 
-    setattr(owner, name, _like_builtin(call) if isinstance(owner, ModuleType) else call)
+    setattr(owner, name, _like_builtin(call, owner.__name__, name) if isinstance(owner, ModuleType) else call)
 
 
-def _like_builtin(function: Original) -> Original:
+def _like_builtin(function: Original, module: str, name: str) -> Original:
     """A function that does not become a method if a class keeps it, as in ``class Bot: clock = time.monotonic``."""
-    return wraps(function)(_Unbound(function))
+    unbound = _Unbound(function)
+    update_wrapper(unbound, function)
+    unbound.address = f"{module}:{name}"
+    return unbound
 
 
 class _Unbound(partial):  # type: ignore[type-arg]
+    address: str
+
     def __get__(self, instance: object, owner: type | None = None) -> _Unbound:
         return self
 
+    def __reduce__(self) -> tuple[Original, tuple[str]]:
+        """It is pickled by its name, as the original is.  Only a forked child gets its work without a pickle."""
+        return resolve_name, (self.address,)
 
-def replace_everywhere(original: object, replacement: Original) -> None:
+
+def replace_everywhere(original: Original, replacement: Original) -> None:
     """Replace an object in its module, and in those that have imported it by name.  This package keeps the original."""
-    replacement = _like_builtin(replacement)
+    replacement = _like_builtin(replacement, original.__module__, original.__name__)
     modules: list[object] = list(sys.modules.values())
     for module in modules:
         names = vars(module) if isinstance(module, ModuleType) else {}
