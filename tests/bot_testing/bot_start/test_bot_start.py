@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.bot_testing.bot_pythons import OLDEST, START_METHODS, VERSIONS, require_python
 
 from matchengine.bot_testing.bot_start.inside.commands import guarded_python
 from matchengine.bot_testing.bot_start.preparation import prepare_bot, require_guard
@@ -29,15 +30,21 @@ address = f"https://api.binance.com/api/v3/account?timestamp={exchange.milliseco
 print("by hand:", requests.get(address, headers=own).status_code, flush=True)
 socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443 HTTP/1.1\\r\\n\\r\\n")
 """
+OLD_DRILLED_BOT = """
+import requests, socket, sys, time
+address = f"https://api.binance.com/api/v3/account?timestamp={time.time() * 1000:.0f}&signature=0"
+print(sys.version_info[:2], "gets", requests.get(address, headers={"X-MBX-APIKEY": "own"}).status_code, flush=True)
+socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443 HTTP/1.1\\r\\n\\r\\n")
+"""
 
 
 @pytest.fixture
 def run_bot(tmp_path, namespaces):
     """Returns the bot's output, what the mocks have received, and what the guard has blocked."""
 
-    def run(*arguments, **options):
+    def run(*arguments, python=sys.executable, **options):
         bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", **options)
-        job = json.dumps([[sys.executable, *map(str, arguments)], bot.environment])
+        job = json.dumps([[python, *map(str, arguments)], bot.environment])
         command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
         return *json.loads(subprocess.check_output(command, input=job, cwd=tmp_path, text=True)), bot.blocked()
 
@@ -65,6 +72,26 @@ def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
     assert {data for host, data in received if host == "127.0.0.1"} == {"", "hello"}
     assert [data for host, data in received if host != "127.0.0.1"] == []
     assert "api.binance.com through a proxy" in blocked
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("only_binance", [False, True], ids=["backtest", "drill"])
+@pytest.mark.parametrize("method", START_METHODS)
+@pytest.mark.parametrize("version", VERSIONS)
+def test_each_kind_of_worker_is_redirected_and_guarded(run_bot, version, method, only_binance):
+    python = require_python(version)
+    output, received, blocked = run_bot(HERE / "bot_with_workers.py", method, python=python, only_binance=only_binance)
+    assert output.splitlines() == ["{} blocked"] * 3
+    assert [(host, data.split()[1]) for host, data in received if data] == [("127.0.0.1", "/api/v3/ping")] * 3
+    assert blocked == ["api.binance.com through a proxy"]
+
+
+@pytest.mark.ci
+def test_a_second_interpreter_is_redirected_and_guarded_in_a_drill(run_bot):
+    output, received, blocked = run_bot(HERE / "bot_with_workers.py", "interpreter", only_binance=True)
+    assert output == "{} blocked\n"
+    assert [(host, data.split()[1]) for host, data in received if data] == [("127.0.0.1", "/api/v3/ping")]
+    assert blocked == ["api.binance.com through a proxy"]
 
 
 @pytest.mark.ci
@@ -101,14 +128,25 @@ def test_the_usual_clients_get_a_key_and_reach_the_venue_in_every_mode(run_bot):
     assert blocked == []
 
 
+def progress_of_drill(directory: Path, python: str, program: str) -> str:
+    (directory / "venue.toml").write_text(DRILL_VENUE)
+    drill = [sys.executable, "-m", "matchengine.cli.main", "drill", "venue.toml"]
+    job = json.dumps([[*drill, "--", python, "-c", program], None])
+    command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
+    return subprocess.run(command, input=job, cwd=directory, text=True, capture_output=True, check=False).stderr
+
+
+@pytest.mark.ci
+def test_the_drill_starts_a_bot_in_the_oldest_python(tmp_path, namespaces):
+    progress = progress_of_drill(tmp_path, require_python(OLDEST), OLD_DRILLED_BOT)
+    assert "(3, 9) gets 200" in progress, progress
+    assert "the guard blocked api.binance.com through a proxy" in progress
+
+
 @pytest.mark.ci
 def test_the_drill_starts_a_bot_that_reads_no_variable(tmp_path, namespaces):
     require_packages("ccxt")
-    (tmp_path / "venue.toml").write_text(DRILL_VENUE)
-    drill = [sys.executable, "-m", "matchengine.cli.main", "drill", "venue.toml"]
-    job = json.dumps([[*drill, "--", sys.executable, "-c", DRILLED_BOT], None])
-    command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
-    progress = subprocess.run(command, input=job, cwd=tmp_path, text=True, capture_output=True, check=False).stderr
+    progress = progress_of_drill(tmp_path, sys.executable, DRILLED_BOT)
     assert "has funds: True" in progress, progress
     assert "by hand: 200" in progress
     assert "the guard blocked api.binance.com through a proxy" in progress

@@ -97,6 +97,17 @@ def test_only_a_request_line_asks_a_proxy(data, host):
     assert proxied_host(data) == host
 
 
+def test_a_librarys_annotations_are_not_evaluated(bot, tmp_path):
+    (tmp_path / "binance").mkdir()
+    (tmp_path / "binance" / "__init__.py").write_text("from . import client\nBinanceSocketManager = None")
+    (tmp_path / "binance" / "client.py").write_text(
+        "class BaseClient:\n"
+        "    def __init__(self, api_key: OnlyForTypeCheckers = None, api_secret=None): print(api_key)\n"
+    )
+    ended = run(bot, "import binance; binance.client.BaseClient('own')", tmp_path)
+    assert ended.stdout == "madeup\n", ended.stderr
+
+
 def test_a_socket_of_gevent_sends_nothing_to_a_proxy(bot):
     run(bot, r"import gevent.socket as g; ends = g.socketpair(); ends[0].send(b'CONNECT binance.com:443 HTTP/1.1\r\n')")
     assert bot.blocked() == ["binance.com through a proxy"]

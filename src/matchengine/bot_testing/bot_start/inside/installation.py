@@ -1,5 +1,7 @@
 """Sets up a bot's process: the guard first, then the caller's module, then the redirection."""
 
+from __future__ import annotations
+
 import json
 import os
 import sys

@@ -7,6 +7,7 @@ account.  An address that is not Binance's, such as that of a relay or of anothe
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -67,11 +68,21 @@ class UsualClients:
 
     def _create_with_key(self, constructor: Original, *arguments: Any, **options: Any) -> None:
         """The key changes before the constructor runs, because that copies it into headers."""
-        call = inspect.signature(constructor).bind(*arguments, **options)
+        call = _signature_of(constructor).bind(*arguments, **options)
         if call.arguments.get("api_key") not in self._kept_keys:
             call.arguments.update(api_key=_MADE_UP, api_secret=_MADE_UP)
             call.arguments.pop("private_key", None)
         constructor(*call.args, **call.kwargs)
+
+
+def _signature_of(function: Original) -> inspect.Signature:
+    """From Python 3.14 on this evaluates annotations, which may name what only a type checker imports."""
+    options: dict[str, Any] = {}
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format  # noqa: PLC0415 - an older Python lacks it
+
+        options["annotation_format"] = Format.FORWARDREF
+    return inspect.signature(function, **options)
 
 
 def _create_for_binance(constructor: Original, configuration: Any, *arguments: Any, **options: Any) -> None:
