@@ -8,7 +8,8 @@ require (
 	github.com/Jille/raft-grpc-transport v1.6.1
 	github.com/Jille/raftadmin v1.2.1
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/hashicorp/raft v1.8.0
+	// v1.8.0 requires go-metrics v0.7.0, which lacks a package that raft-wal v0.4.2 imports.
+	github.com/hashicorp/raft v1.7.3
 	// Not /v2: the word tracker imports the same path with each old Raft in versions/.
 	github.com/hashicorp/raft-boltdb v0.0.0-20230125174641-2a8082862702
 	// v0.5.0 is tagged, but the module proxy with which this project is built does not serve it.
@@ -47,6 +48,3 @@ require (
 )
 
 tool github.com/Jille/raftadmin/cmd/raftadmin
-
-// raft-wal v0.4.2 imports the package compat, which this version lacks.  Remove this line with raft-wal v0.5.0.
-exclude github.com/hashicorp/go-metrics v0.7.0
