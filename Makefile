@@ -191,7 +191,7 @@ proto: $(STAMP)
 reference: $(COMPILED)
 	$(BIN)/python -m docs.reference_pages docs/generated
 
-# Use these versions of the plugins: later ones generate code for a gRPC that the oldest peers do not have.
+# Use protoc-gen-go v1.34.2 and protoc-gen-go-grpc v1.3.0: later ones generate code for a gRPC that the oldest peers do not have.
 proto-go: $(STAMP)
 	$(PROTOC) --go_out=$(ENGINE_MODULE) --go_opt=module=matchengine/engines/hashicorp \
 		--go-grpc_out=$(ENGINE_MODULE) --go-grpc_opt=module=matchengine/engines/hashicorp \

@@ -218,7 +218,8 @@ install() {
         dnsmasq) command -v dnsmasq >/dev/null || apt_get install dnsmasq-base ;;
         valgrind) command -v valgrind >/dev/null || apt_get install valgrind ;;
         exchange-core)
-            mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
+            rm -rf build/exchange-core
+            mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies \
                 -DoutputDirectory="$PWD/build/exchange-core"
             ;;
         *)
