@@ -121,6 +121,12 @@ def parameters(function: Function, module: str) -> list[str]:
     return [each for each in found if each not in ("self", "cls")]
 
 
+def type_parameters(node: ast.ClassDef | Function) -> str:
+    """Only their names, such as ``[C, R]``: a bound may name a private class."""
+    names = [f"**{each.name}" if isinstance(each, ast.ParamSpec) else each.name for each in node.type_params]
+    return f"[{', '.join(names)}]" if names else ""
+
+
 def wrapped(start: str, items: list[str], end: str) -> str:
     """A signature on one line if it fits."""
     line = f"{start}({', '.join(items)}){end}"
@@ -135,7 +141,8 @@ def function_signature(function: Function, module: str) -> str:
     if {"property", "cached_property"} & set(decorators):
         return f"{function.name}: {code(function.returns)}"
     keyword = "async def" if isinstance(function, ast.AsyncFunctionDef) else "def"
-    head = wrapped(f"{keyword} {function.name}", parameters(function, module), f" -> {code(function.returns)}")
+    start = f"{keyword} {function.name}{type_parameters(function)}"
+    head = wrapped(start, parameters(function, module), f" -> {code(function.returns)}")
     return "\n".join([*(f"@{each}" for each in decorators if each in SHOWN_DECORATORS), head])
 
 
@@ -206,6 +213,7 @@ def is_ours(kind: type) -> bool:
 
 def class_signature(name: str, kind: type) -> str:
     """The constructor, or for a record, an enum or a protocol the class with its bases."""
+    name += type_parameters(definition(kind))
     for owner in filter(is_ours, kind.__mro__):
         # Overloads come before the constructor itself.
         for node in reversed(definition(owner).body):

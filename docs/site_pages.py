@@ -9,7 +9,7 @@ import posixpath
 import re
 import shutil
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache
 from os.path import normpath
 from pathlib import Path
@@ -18,7 +18,8 @@ ROOT = Path(__file__).resolve().parents[1]
 DECISIONS = ROOT / "docs/internals/adr"
 #: The place of docs/README.md.
 MAP = "manual.md"
-LINK = re.compile(r"\]\(([^)#:\s]+)(#[^)\s]*)?\)")
+LINK = re.compile(r"\]\((?P<page>[^)#:\s]+)(?P<anchor>#[^)\s]*|)\)")
+CODE_BLOCK = re.compile(r"(^```.*?^```)", re.DOTALL | re.MULTILINE)
 
 
 def written_places() -> dict[Path, str]:
@@ -58,9 +59,16 @@ def with_site_links(text: str, base: Path, place: str, directory: Path) -> str:
             linked = f"files/{target.relative_to(ROOT).as_posix()}"
             (directory / linked).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(target, directory / linked)
-        return f"]({posixpath.relpath(linked, posixpath.dirname(place) or '.')}{link[2] or ''})"
+        return f"]({posixpath.relpath(linked, posixpath.dirname(place) or '.')}{link['anchor']})"
 
-    return LINK.sub(moved, text)
+    return replace_links(text, moved)
+
+
+def replace_links(text: str, replace: Callable[[re.Match[str]], str]) -> str:
+    """Blocks of code stay as they are, because ``class Order[Value](Struct)`` looks like a link."""
+    pieces = CODE_BLOCK.split(text)
+    pieces[::2] = [LINK.sub(replace, prose) for prose in pieces[::2]]
+    return "".join(pieces)
 
 
 def parts(manual: str, places: Iterable[str]) -> dict[str, list[str]]:
