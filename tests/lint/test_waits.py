@@ -22,6 +22,8 @@ BLOCKING_NAMES = {
 NOT_FOR_WINDOWS = ("tools/chaos/", "replication/backends/hashicorp/")
 ALLOWED = {
     "util/interruptible.py": ["asyncio.run_coroutine_threadsafe"],
+    # Every holder of a future's lock releases it at once.
+    "util/locks.py": ["self.acquire"],
     # They run in a bot, whose threads the end of the backtest wakes.  The last two do not block.
     "bot_testing/backtest/inside/turns.py": ["thread.gate.acquire"],
     "bot_testing/backtest/inside/waits.py": ["self._lock.acquire", "self._lock.acquire"],

@@ -7,11 +7,15 @@ import subprocess
 import sys
 import threading
 import traceback
-from concurrent.futures import CancelledError
-from contextlib import contextmanager
+from collections.abc import Callable
+from concurrent.futures import CancelledError, Future
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import count
 
 import pytest
 
+from interrupts import is_interrupted
 from matchengine import BlockingClient
 from matchengine.util import interruptible
 
@@ -98,3 +102,31 @@ def test_a_future_keeps_its_timeout_and_its_cancellation():
     future.cancel()
     with pytest.raises(CancelledError):
         future.result()
+
+
+def wait_briefly(future: Future[None]) -> None:
+    with suppress(TimeoutError):
+        future.result(0.001)
+
+
+@pytest.mark.parametrize("use", [wait_briefly, Future.done, Future.cancel])
+def test_ctrl_c_leaves_a_future_to_other_threads(use: Callable[[Future[None]], object]) -> None:
+    for moment in count():
+        future = interruptible.InterruptibleFuture[None]()
+        if not is_interrupted(partial(use, future), moment):
+            break
+        other = threading.Thread(target=future.cancel, daemon=True)
+        other.start()
+        other.join(10)
+        assert future.cancelled()
+    assert moment > 2
+
+
+# Ctrl-C can come before the client has taken the coroutine.
+@pytest.mark.filterwarnings("ignore:coroutine 'sleep' was never awaited")
+def test_ctrl_c_at_any_moment_of_a_call_leaves_a_blocking_client_usable(client: BlockingClient[asyncio.Lock]) -> None:
+    for moment in count():
+        if not is_interrupted(lambda: client.run(asyncio.sleep(0)), moment):
+            break
+        assert client.run(asyncio.sleep(0, "usable")) == "usable"
+    assert moment > 10

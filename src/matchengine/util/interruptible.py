@@ -12,12 +12,18 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Final
 
+from matchengine.util.locks import SafeCondition
+
 #: The longest time for which a wait keeps Ctrl-C waiting.
 STEP_S: Final = 0.1
 
 
 class InterruptibleFuture[T](Future[T]):
-    """A future whose waits without a timeout end at Ctrl-C."""
+    """A future whose waits without a timeout end at Ctrl-C, and whose lock Ctrl-C cannot leave held."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        _make_lock_safe(self)
 
     def result(self, timeout: float | None = None) -> T:
         """See :meth:`concurrent.futures.Future.result`."""
@@ -38,7 +44,14 @@ def run_on[T](loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> 
     future = asyncio.run_coroutine_threadsafe(work, loop)
     # asyncio takes no class for it, and a second future would slow every call of a blocking client.
     future.__class__ = InterruptibleFuture
+    _make_lock_safe(future)
     return future
+
+
+def _make_lock_safe(future: Future[Any]) -> None:
+    """A lock that stayed held would stop the thread that sets the result, and so its whole event loop."""
+    # Another thread may use the condition already, so it must stay the same object.
+    future._condition.__class__ = SafeCondition  # noqa: SLF001 - a future has no public way to choose its lock
 
 
 def is_on(loop: asyncio.AbstractEventLoop | None) -> bool:

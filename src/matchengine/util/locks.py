@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
-from types import TracebackType
+from typing import TYPE_CHECKING
 
 
 class SafeLock:
@@ -19,15 +19,17 @@ class SafeLock:
 
     __slots__ = ("__exit__", "_steps")
 
-    __exit__: Callable[[type[BaseException] | None, BaseException | None, TracebackType | None], None]
-
     def __init__(self, bare: AbstractContextManager[object, None]) -> None:
         self._steps = (bare.__enter__,)
-        self.__exit__ = bare.__exit__
+        self.__exit__ = bare.__exit__  # type: ignore[method-assign, assignment]
 
     def __enter__(self) -> None:
         # Python handles no signal after a call that unpacking makes, nor when this function returns.
         (_,) = map(operator.call, self._steps)
+
+    if TYPE_CHECKING:
+        # mypy cannot see a slot as this method.
+        def __exit__(self, *error: object) -> None: ...
 
 
 class Lock(SafeLock):
@@ -53,3 +55,31 @@ class RLock(SafeLock):
 
     def __init__(self) -> None:
         super().__init__(threading.RLock())
+
+
+class SafeCondition(threading.Condition):
+    """A condition with a reentrant lock, as in a future.
+
+    ``threading.Condition`` takes and releases its lock in Python functions, which Ctrl-C can interrupt on any version.
+    """
+
+    _lock: threading.RLock
+    _is_owned: Callable[[], bool]
+
+    def __enter__(self) -> bool:
+        (is_taken,) = map(operator.call, [self.acquire])
+        return is_taken
+
+    @property
+    def __exit__(self) -> Callable[..., None]:  # noqa: PLE0302, PYI036 - with calls the result
+        return self._lock.__exit__
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """See :meth:`threading.Condition.wait`."""
+        try:
+            return super().wait(timeout)
+        except BaseException:
+            # Ctrl-C can come after the wait has released the lock, and before the ``try`` that takes it again.
+            if not self._is_owned():
+                self.acquire()
+            raise
