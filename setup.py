@@ -73,8 +73,6 @@ def extension(name: str, source: Path, *, is_optional: bool) -> Extension:
         name, [str(source)], include_dirs=[str(source.parent)], extra_compile_args=FLAGS, optional=is_optional
     )
     if IS_WINDOWS:
-        # The headers of Python 3.11 define this for MSVC only.
-        module.define_macros.append(("MS_WIN64", None))
         # With Microsoft's layout of structs, old versions of gcc pad the packed records of snapshots and reports.
         module.extra_compile_args = ["-mno-ms-bitfields", *FLAGS]
         # Otherwise MinGW links to DLLs of its own, which users do not have.
