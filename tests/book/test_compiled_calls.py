@@ -6,6 +6,7 @@ import copyreg
 import gc
 import inspect
 import json
+import operator
 import pickle
 import pydoc
 import signal
@@ -25,6 +26,7 @@ from matchengine import BUY, SELL, OrderBook
 from matchengine.book import order_book
 from matchengine.book.arguments import BookTerms
 from matchengine.book.core import Core
+from matchengine.book.records import Depth, Order, PriceLevel, Trade
 from matchengine.exchange.matching_engine import IS_COMPILED
 
 needs_compiler = pytest.mark.skipif(not IS_COMPILED, reason="nothing is compiled")
@@ -160,6 +162,13 @@ def test_records_hash_like_equal_tuples():
     assert (hash(trade), hash(level)) == (hash((*trade,)), hash((*level,)))
 
 
+@pytest.mark.parametrize("kind", [Trade, PriceLevel, Depth])
+def test_a_named_tuple_has_the_layout_of_a_tuple(kind: type) -> None:
+    """The compiled calls make a tuple, and then change its class."""
+    layout = operator.attrgetter("__basicsize__", "__itemsize__", "__dictoffset__", "__weakrefoffset__")
+    assert layout(kind) == layout(tuple)
+
+
 @pytest.mark.usefixtures("_either_calls")
 def test_new_values_are_exact_in_any_context():
     book = OrderBook("0.05", "0.00000001")
@@ -189,8 +198,9 @@ def test_a_sweep_may_fill_several_chunks_of_reports():
 
 
 def test_help_and_hints_show_the_plain_source():
-    assert inspect.signature(OrderBook().cancel).return_annotation == "Order[Value]"
-    assert inspect.signature(OrderBook.best_bid.fget).return_annotation == "Value | None"
+    (value,) = OrderBook.__type_params__
+    assert inspect.signature(OrderBook().cancel).return_annotation == Order[value]
+    assert inspect.signature(OrderBook.best_bid.fget).return_annotation == value | None
     assert "The lowest displayed ask price" in pydoc.render_doc(OrderBook)
     assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook)
     assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook().cancel)
@@ -234,6 +244,7 @@ def test_a_subclass_may_derive_a_property():
 
 def test_a_changed_default_counts():
     program = """
+from matchengine.book.records import Depth, Order, PriceLevel, Trade
 from matchengine import OrderBook
 OrderBook.limit.__kwdefaults__ = {"account": 7, "cl_ord_id": None}
 print(OrderBook().limit("buy", 1, 1).account)

@@ -4,6 +4,7 @@ Callers pass words, constants and NumPy scalars, but the engine takes only integ
 the same names as in ``ExchangeClient``.
 """
 
+import sys
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -123,7 +124,8 @@ def word_for(member: IntEnum) -> str:
 
 
 def _choices(members: Iterable[IntEnum]) -> dict[Any, int]:
-    return {key: int(member) for member in members for key in (word_for(member), int(member))}
+    # A caller's literal is interned too, so a lookup finds it without comparing characters.
+    return {key: int(member) for member in members for key in (sys.intern(word_for(member)), int(member))}
 
 
 #: Each table maps a choice's word, and its number in the protocol, to the engine's number.

@@ -271,7 +271,8 @@ cdef int64_t time_of(value) except? -2:
 cdef int64_t _choice_of(value, dict choices) except? -2:
     if type(value) is int:
         return choices.get(value, UNCLEAR)
-    cdef str word = text_of(value)
+    # Not typed as str, because GCC 16 warns falsely about the helper through which Cython would call ``lower``.
+    cdef object word = text_of(value)
     if word is None:
         return choices.get(whole_of(value), UNCLEAR)
     choice = choices.get(word)

@@ -100,7 +100,9 @@ cdef class Counts:
         cdef char character
         if size > MAX_DIGITS:
             return UNCLEAR
-        for character in text[:size]:
+        # For a loop over a slice, Cython would copy the characters into a bytes object.
+        for at in range(size):
+            character = text[at]
             if character == c'.' and not is_after_point:
                 is_after_point = True
             elif not c'0' <= character <= c'9':
@@ -115,7 +117,8 @@ cdef class Counts:
         return self._of_units(units)
 
     cdef int64_t _of_units(self, uint128_t units) noexcept:
-        cdef uint128_t count = units if self.units == 1 else units // <uint64_t> self.units
+        # A division is slow, and GCC drops a test for exactly 1, because dividing by 1 gives the same.
+        cdef uint128_t count = units // <uint64_t> self.units if self.units > 1 else units
         cdef bint is_multiple = count * <uint64_t> self.units == units
         return <int64_t> count if is_multiple and 1 <= count <= <uint128_t> INT64_MAX else UNCLEAR
 
@@ -184,9 +187,10 @@ cdef int _numpy_kind(value) except -1:
 
 
 cdef _learn_numpy():
+    global NUMPY_KINDS
     # Another thread may be in the middle of the import.
     dtype = getattr(sys.modules.get("numpy"), "dtype", None)
     if dtype is None:
         return
     kinds = dict.fromkeys("bhilqBHILQ", WHOLE) | {"d": DOUBLE, "f": SINGLE, "U": TEXT}
-    NUMPY_KINDS.update({id(dtype(code).type): kind for code, kind in kinds.items()})
+    NUMPY_KINDS = {id(dtype(code).type): kind for code, kind in kinds.items()}

@@ -3,24 +3,19 @@
 from cpython.object cimport PyObject
 from cpython.ref cimport Py_INCREF
 
-cdef extern from "structmember.h":
+cdef extern from "Python.h":
     """
-    static inline PyObject* filled_tuple(PyObject* tuple, PyObject* const* items, Py_ssize_t count) {
-        for (Py_ssize_t at = 0; tuple && at < count; at++)
-            PyTuple_SET_ITEM(tuple, at, Py_NewRef(items[at]));
-        return tuple;
-    }
-
+    /* A named tuple has the layout of a tuple, so a new tuple can take its class.  ``tp_alloc`` would leave the
+       tuple's cached hash wrong, and ``tuple.__new__`` needs two more tuples. */
     static inline PyObject* named_tuple(PyTypeObject* type, PyObject* const* items, Py_ssize_t count) {
-    #if PY_VERSION_HEX < 0x030E0000
-        return filled_tuple(type->tp_alloc(type, count), items, count);
-    #else
-        /* Since Python 3.14 a tuple caches its hash, and only ``tuple.__new__`` can initialize that field. */
-        PyObject* arguments = Py_BuildValue("(N)", filled_tuple(PyTuple_New(count), items, count));
-        PyObject* record = arguments ? PyTuple_Type.tp_new(type, arguments, NULL) : NULL;
-        Py_XDECREF(arguments);
+        PyObject* record = PyTuple_New(count);
+        if (!record)
+            return NULL;
+        for (Py_ssize_t at = 0; at < count; at++)
+            PyTuple_SET_ITEM(record, at, Py_NewRef(items[at]));
+        Py_INCREF(type);
+        Py_SET_TYPE(record, type);
         return record;
-    #endif
     }
 
     #define NAMED_TUPLE(type, ...) named_tuple( \\
@@ -43,7 +38,7 @@ cdef extern from "structmember.h":
         object (*tp_alloc)(TypeObject*, Py_ssize_t)
 
     enum:
-        T_OBJECT_EX
+        Py_T_OBJECT_EX
 
 
 cdef inline dict slots_of(kind):
@@ -51,7 +46,7 @@ cdef inline dict slots_of(kind):
     cdef const PyMemberDef* member = (<TypeObject*> kind).tp_members
     offsets = {}
     while member and member.name:
-        if member.type == T_OBJECT_EX:
+        if member.type == Py_T_OBJECT_EX:
             offsets[member.name.decode()] = member.offset
         member += 1
     return offsets
