@@ -10,6 +10,7 @@ import threading
 from collections import defaultdict
 from decimal import Decimal
 from types import SimpleNamespace
+from typing import Generic, TypeVar
 
 import msgspec
 import numpy as np
@@ -160,6 +161,15 @@ def test_a_subclass_may_be_generic_and_have_its_own_reporter():
     assert OrderBook[float](floats=True).tick == 0.01
 
 
+def test_a_subclass_may_name_generic_before_the_book() -> None:
+    T = TypeVar("T")
+
+    class Tagged(Generic[T], OrderBook):  # noqa: PYI059 - users write it so
+        pass
+
+    assert Tagged[str]().limit(BUY, 1, 1).is_open
+
+
 TYPED_PROGRAM = """
 from decimal import Decimal
 from typing import assert_type
@@ -167,7 +177,7 @@ from typing import assert_type
 import numpy as np
 
 from matchengine import BUY, IOC, OrderBook
-from matchengine.book import Order, Trade
+from matchengine.book import Order, Report, Trade
 
 class Taped(OrderBook):
     tape: list[Trade]
@@ -190,6 +200,12 @@ assert_type(floating, OrderBook[float])
 assert_type(floating.cancel(floating.limit(BUY, 1, 1)).own_trades[0].price, float)
 assert_type(floating.take_reports()[0].order.remaining, float)
 assert_type(floating.depth().bids[0].quantity, float)
+
+type Either = Decimal | float
+any_book: OrderBook[Either] = floating
+any_report: Report[Either] = floating.take_reports()[0]
+any_order: Order[Either] = order
+any_trade: Trade[Either] = order.trades[0]
 """
 
 

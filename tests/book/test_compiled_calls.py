@@ -26,7 +26,7 @@ from matchengine import BUY, SELL, OrderBook
 from matchengine.book import order_book
 from matchengine.book.arguments import BookTerms
 from matchengine.book.core import Core
-from matchengine.book.records import Depth, Order, PriceLevel, Trade
+from matchengine.book.records import Depth, Order, PriceLevel, Trade, Value
 from matchengine.exchange.matching_engine import IS_COMPILED
 
 needs_compiler = pytest.mark.skipif(not IS_COMPILED, reason="nothing is compiled")
@@ -198,9 +198,8 @@ def test_a_sweep_may_fill_several_chunks_of_reports():
 
 
 def test_help_and_hints_show_the_plain_source():
-    (value,) = OrderBook.__type_params__
-    assert inspect.signature(OrderBook().cancel).return_annotation == Order[value]
-    assert inspect.signature(OrderBook.best_bid.fget).return_annotation == value | None
+    assert inspect.signature(OrderBook().cancel).return_annotation == Order[Value]
+    assert inspect.signature(OrderBook.best_bid.fget).return_annotation == Value | None
     assert "The lowest displayed ask price" in pydoc.render_doc(OrderBook)
     assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook)
     assert "Cancel an order, and return its state" in pydoc.render_doc(OrderBook().cancel)
@@ -244,7 +243,7 @@ def test_a_subclass_may_derive_a_property():
 
 def test_a_changed_default_counts():
     program = """
-from matchengine.book.records import Depth, Order, PriceLevel, Trade
+from matchengine.book.records import Depth, Order, PriceLevel, Trade, Value
 from matchengine import OrderBook
 OrderBook.limit.__kwdefaults__ = {"account": 7, "cl_ord_id": None}
 print(OrderBook().limit("buy", 1, 1).account)

@@ -8,7 +8,7 @@ from typing import Final
 
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.core import Core
-from matchengine.book.records import AnyValue, Trade
+from matchengine.book.records import Trade
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -26,7 +26,7 @@ IDLE_NS: Final = 2 * A_DAY
 _MIN_SKIPPED_DAYS: Final = 7
 
 
-def advance[Value: AnyValue](core: Core[Value], goal: int) -> tuple[bytes, list[Trade[Value]]]:
+def advance[Value](core: Core[Value], goal: int) -> tuple[bytes, list[Trade[Value]]]:
     """Move the clock to ``goal``, and process each timed event at its own time.  The caller holds the book's lock.
 
     Returns the trades, and before them the engine's reports, without headers, of the events that had trades.  The
@@ -52,7 +52,7 @@ def advance[Value: AnyValue](core: Core[Value], goal: int) -> tuple[bytes, list[
             now = idle_since = _skip_idle_days(core, now, goal)
 
 
-def _skip_idle_days[Value: AnyValue](core: Core[Value], now: int, goal: int) -> int:
+def _skip_idle_days[Value](core: Core[Value], now: int, goal: int) -> int:
     """Jump by whole days, and so into the same phase, until shortly before anything happens.  Returns the new time."""
     if goal - now <= _MIN_SKIPPED_DAYS * A_DAY:
         return now

@@ -152,7 +152,8 @@ class Column:
         if not is_used.any():
             return np.zeros(len(is_used), np.uint64)
         if self._is_one_value:
-            return is_used * np.uint64(parse(self.name, self._values[0]))
+            repeated: Array = is_used * np.uint64(parse(self.name, self._values[0]))
+            return repeated
         if self._codes is not None:
             return self._convert_each_value(self._codes, is_used, parse, partial(_plain_numbers, shortcut, kinds))
         numbers, is_plain = _plain_numbers(shortcut, kinds, self._values)

@@ -20,7 +20,7 @@ from matchengine.book import plain_answers
 from matchengine.book.arguments import MAX_ACCOUNT, parse_client_id, parse_whole
 from matchengine.book.commands import INSTRUMENT, Commands
 from matchengine.book.plain_answers import Decoder
-from matchengine.book.records import AnyValue, Order, Trade
+from matchengine.book.records import Order, Trade
 from matchengine.book.reports import Reporter, stop_stated_in
 from matchengine.book.scales import Number, shared_scale, shown
 from matchengine.exchange.client_ids import FIRST_TEXT, pack_text
@@ -32,7 +32,7 @@ from matchengine.exchange.types import MAX_INT64, OrdType
 from matchengine.util.locks import SafeLock
 
 
-class Core[Value: AnyValue]:
+class Core[Value]:
     """The engine of one book, with its clock, its reporter and its lock."""
 
     def __init__(

@@ -15,7 +15,8 @@ from contextlib import suppress
 from copy import deepcopy
 from datetime import datetime, timedelta
 from decimal import Decimal
-from typing import Any, Final, Literal, Self, SupportsIndex, Unpack, cast, overload
+from types import GenericAlias
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, Self, SupportsIndex, Unpack, cast, overload
 
 from matchengine.book import arguments, clock
 from matchengine.book.arguments import MAX_ACCOUNT, SIDES, BookRules, BookTerms, parse_choice, parse_whole
@@ -23,7 +24,7 @@ from matchengine.book.commands import INSTRUMENT
 from matchengine.book.copies import copied, copied_or_shared, picklable
 from matchengine.book.core import Core
 from matchengine.book.plain_answers import NAMED_SIDES
-from matchengine.book.records import AnyValue, Depth, Order, Replay, Report, Trade, Uncrossing
+from matchengine.book.records import Depth, Order, Replay, Report, Trade, Uncrossing, Value
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Number, parse_scale
 from matchengine.book.times import parse_time
@@ -45,8 +46,19 @@ _PRINTED_LEVELS: Final = 10
 _STATE_METHODS: Final = ("__getstate__", "__setstate__")
 _PICKLE_METHODS: Final = (*_STATE_METHODS, "__reduce__", "__reduce_ex__", "__getnewargs__", "__getnewargs_ex__")
 
+if TYPE_CHECKING:
 
-class OrderBook[Value: AnyValue = Decimal]:
+    class _Generic(Generic[Value]):  # noqa: UP046 - see ``Value``
+        __slots__ = ()
+
+else:
+    # With the real Generic as a base, Python could not order the bases of ``class Mine(Generic[T], OrderBook)``.
+    class _Generic:
+        __slots__ = ()
+        __class_getitem__ = classmethod(GenericAlias)
+
+
+class OrderBook(_Generic[Value]):
     """An in-process order book for one instrument.  See ``docs/guides/order-book.md`` for an introduction.
 
     Prices are multiples of ``tick``, and quantities of ``lot``.  Give them as ``int``, ``str``, ``Decimal``, ``float``

@@ -1,7 +1,9 @@
 """The immutable records that an order book returns."""
 
+# ruff: noqa: UP046 - see ``Value``
+
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeVar
 
 import msgspec
 
@@ -12,12 +14,13 @@ ReportType = Literal[
     "new", "trade", "canceled", "expired", "replaced", "restated", "triggered", "rejected", "cancel-rejected"
 ]
 
-# The bound of the parameter ``Value``, which is the type of prices and quantities.
+# The type of prices and quantities: Decimal, or float in a book with ``floats=True``.  It is a TypeVar, because a type
+# parameter cannot be declared covariant, and type checkers infer that these classes are not.
 if TYPE_CHECKING:
-    type AnyValue = Decimal | float
+    Value = TypeVar("Value", default=Decimal, covariant=True)  # noqa: PLC0105 - the manual shows it
 else:
     # msgspec decodes a plain ``Order`` by the bound, and not by the default.
-    AnyValue = Decimal
+    Value = TypeVar("Value", bound=Decimal)
 
 
 def _text(value: object) -> str:
@@ -25,7 +28,7 @@ def _text(value: object) -> str:
     return f"{Decimal(str(value)):f}"
 
 
-class Trade[Value: AnyValue = Decimal](NamedTuple):
+class Trade(NamedTuple, Generic[Value]):
     """A trade between an incoming order, the taker, and a resting order, the maker.  ``time`` is the book's time.
 
     An auction has no taker, so ``taker_side`` is None, and the taker fields describe the buyer.  Access the fields by
@@ -60,7 +63,7 @@ class Trade[Value: AnyValue = Decimal](NamedTuple):
         return f"<Trade {self.trade_id}: {_text(self.quantity)} at {_text(self.price)}, {orders}>"
 
 
-class Order[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
+class Order(msgspec.Struct, Generic[Value], frozen=True, gc=False):
     """An order's state at the end of a call, with all trades of that call, including the trades of triggered stops.
 
     The status ``rejected`` means that the call changed nothing.  ``reason`` says why the call was rejected, or why the
@@ -101,7 +104,7 @@ class Order[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
         return f"<Order {self.order_id}: {self.side!r} at {price}{stop}, {status}, {quantities}>"
 
 
-class Report[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
+class Report(msgspec.Struct, Generic[Value], frozen=True, gc=False):
     """One event in the life of an order, like a FIX execution report.
 
     ``order`` is the order's state just after the event, without ``trades``.  For a fill, ``trade`` is the trade; each
@@ -119,7 +122,7 @@ class Report[Value: AnyValue = Decimal](msgspec.Struct, frozen=True, gc=False):
         return f"<Report at {self.time}: {self.type}, {self.order!r}>"
 
 
-class PriceLevel[Value: AnyValue = Decimal](NamedTuple):
+class PriceLevel(NamedTuple, Generic[Value]):
     """The displayed ``quantity`` and the number of displayed ``orders`` at one price."""
 
     side: int
@@ -131,7 +134,7 @@ class PriceLevel[Value: AnyValue = Decimal](NamedTuple):
         return f"<{'Bid' if self.side == BUY else 'Ask'} {_text(self.quantity)} at {_text(self.price)}>"
 
 
-class Depth[Value: AnyValue = Decimal](NamedTuple):
+class Depth(NamedTuple, Generic[Value]):
     """The price levels of both sides, each with the best one first.  It prints as a ladder."""
 
     bids: list[PriceLevel[Value]]
@@ -152,7 +155,7 @@ class Depth[Value: AnyValue = Decimal](NamedTuple):
         return "\n".join("  ".join(map(str.rjust, row, widths, strict=True)).rstrip() for row in rows)
 
 
-class Uncrossing[Value: AnyValue = Decimal](msgspec.Struct, frozen=True):
+class Uncrossing(msgspec.Struct, Generic[Value], frozen=True):
     """The price and quantity that an auction would trade now.  ``surplus`` would stay unfilled on ``surplus_side``."""
 
     price: Value

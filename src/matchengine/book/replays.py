@@ -265,4 +265,5 @@ class _Outcomes:
 def _nearest_floats(counts: Array, scale: Scale) -> Array:
     if int(counts.max(initial=0)) * scale.units >= _MAX_EXACT_FLOAT:
         return np.array([scale.floats[each] for each in counts.tolist()])
-    return counts * scale.units / float(10**scale.decimals)
+    floats: Array = counts * scale.units / float(10**scale.decimals)
+    return floats
