@@ -53,12 +53,12 @@ def test_what_is_printed_is_a_file_with_the_same_settings(printed):
 @pytest.mark.parametrize(
     ("settings", "words"),
     [
-        ("colour = 3", 'Unknown option: "[colour]"'),
+        ("colour = 3", "node.toml: colour: there is no such setting"),
         ("id = ", "not TOML"),
         ('log_level = "loud"', "loud"),
         ('address = "nowhere"', "address: 'nowhere' is not of the form host:port"),
         ('config = "other.toml"', "config is for the command line only"),
-        ("[node]\nid = 1", "node"),
+        ("[node]\nid = 1", "node: there is no such setting"),
     ],
 )
 def test_settings_that_are_wrong_are_named(tmp_path, capsys, settings, words):
