@@ -30,8 +30,8 @@ def directory(tmp_path, monkeypatch):
 def test_every_python_that_the_source_starts_leaves_out_the_current_directory():
     unsafe = re.compile(r'sys\.executable,(?! "-[PI]")|ProcessPoolExecutor\(|multiprocessing\.\w')
     found = {path.name for path in PACKAGE.rglob("*.py") if unsafe.search(path.read_text())}
-    # The first only prints a command for pip, the workers of the second are tested below, and the third starts none.
-    assert found == {"extras.py", "campaign.py", "descriptor_waits.py"}
+    # The first only prints a command for pip, the workers of the second are tested below, and the others start none.
+    assert found == {"extras.py", "campaign.py", "descriptor_waits.py", "processes.py"}
 
 
 @pytest.mark.ci

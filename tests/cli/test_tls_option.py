@@ -3,6 +3,7 @@
 import importlib
 import inspect
 import pkgutil
+from annotationlib import Format
 
 import matchengine.cli
 
@@ -10,7 +11,7 @@ import matchengine.cli
 def test_every_command_with_addresses_has_the_option_tls():
     modules = [importlib.import_module(f"matchengine.cli.{each.name}") for each in pkgutil.iter_modules(_cli_path())]
     parameters = {
-        f"{module.__name__}.{name}": inspect.signature(function).parameters
+        f"{module.__name__}.{name}": inspect.signature(function, annotation_format=Format.FORWARDREF).parameters
         for module in modules
         for name, function in inspect.getmembers(module, inspect.isfunction)
         if function.__module__ == module.__name__

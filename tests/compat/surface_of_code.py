@@ -9,8 +9,7 @@ import re
 import warnings
 from importlib import import_module
 from pathlib import Path
-from types import SimpleNamespace
-from typing import get_args, get_type_hints, is_typeddict
+from typing import Unpack, get_args, get_origin, is_typeddict
 from unittest import mock
 
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
@@ -76,11 +75,8 @@ def signature(function):
     """``async``; and ``name``, ``2:name`` for its place, ``name=default`` and ``!name`` if it is required."""
     facts = ["async"] * inspect.iscoroutinefunction(function)
     for place, each in enumerate((p for p in inspect.signature(function).parameters.values() if p.name != "self"), 1):
-        if each.kind is each.VAR_KEYWORD and str(each.annotation).startswith("Unpack"):
-            # Only this annotation: others may name what is imported for type checkers alone.
-            alone = SimpleNamespace(__annotations__={each.name: each.annotation})
-            annotated = inspect.unwrap(function.__init__ if inspect.isclass(function) else function)
-            facts += get_args(get_type_hints(alone, annotated.__globals__)[each.name])[0].__annotations__
+        if each.kind is each.VAR_KEYWORD and get_origin(each.annotation) is Unpack:
+            facts += get_args(each.annotation)[0].__annotations__
         elif each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
             facts.append("*" if each.kind is each.VAR_POSITIONAL else "**")
         else:

@@ -42,6 +42,12 @@ ACCEPTED = {
         "price-gap,killed-leader,lost-cancel,silent-streams,clock-offset,lost-request,unknown-order,request-weight'"
         for release in ("4223b48a", "b7b1b2f4")
     ),
+    # These were type variables, which no manual has shown.
+    *(
+        f"{release}: matchengine.testing.linearizability:{name} is gone"
+        for release in git_history.RELEASES.values()
+        for name in ("C", "C_contra", "K", "R", "S")
+    ),
     # A bot may compute for longer now.  The old value can be given.
     "faf2a2ca: matchengine backtest has lost --timeout=6",
     # More connections fit now.  The old value can be given.

@@ -28,11 +28,11 @@ TRAP_ATTRIBUTES = {"add_signal_handler", "create_unix_server", "create_unix_conn
 TRAP_KEYWORDS = {"pass_fds", "start_new_session", "preexec_fn", "process_group", "reuse_port"}
 #: They run in a bot's own Python, which cannot import ``util.system``.
 IN_A_BOT = {
-    "matchengine/bot_testing/backtest/inside/descriptor_waits.py": ["os.get_blocking", "sys.platform", "sys.platform"],
+    "matchengine/bot_testing/backtest/inside/descriptor_waits.py": ["sys.platform", "sys.platform"],
     "matchengine/bot_testing/backtest/inside/file_times.py": ["os.name"],
     "matchengine/bot_testing/backtest/inside/file_uses.py": ["os.name"],
-    "matchengine/bot_testing/backtest/inside/installation.py": ["os.register_at_fork", "sys.platform"],
     "matchengine/bot_testing/backtest/inside/link.py": ["sys.platform"],
+    "matchengine/bot_testing/backtest/inside/processes.py": ["os.register_at_fork", "sys.platform"],
 }
 
 

@@ -27,6 +27,8 @@ ALLOWED = {
     # They run in a bot, whose threads the end of the backtest wakes.  The last two do not block.
     "bot_testing/backtest/inside/turns.py": ["thread.gate.acquire"],
     "bot_testing/backtest/inside/waits.py": ["self._lock.acquire", "self._lock.acquire"],
+    # Each wait for it has a timeout.
+    "bot_testing/backtest/player.py": ["queue.SimpleQueue"],
     # Only the disk's thread takes from it.
     "replication/backends/native/disk_thread.py": ["queue.SimpleQueue"],
     # They are coroutines, which a function of that file awaits.

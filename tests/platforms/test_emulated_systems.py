@@ -129,8 +129,8 @@ def windows_python(tmp_path_factory):
         compiler="x86_64-w64-mingw32-gcc",
         headers=WINDOWS_PYTHON / "include",
         # What setup.py adds when it runs on Windows.
-        flags=["-DMS_WIN64", "-mno-ms-bitfields"],
-        link_with=["-static", WINDOWS_PYTHON / "python313.dll"],
+        flags=["-mno-ms-bitfields"],
+        link_with=["-static", WINDOWS_PYTHON / (PYTHON.replace(".", "") + ".dll")],
         suffix=".pyd",
     )
     return python

@@ -38,7 +38,6 @@ from matchengine.store.machine import (
     Store,
 )
 from matchengine.store.waiters import Waiters
-from matchengine.util.work_in_flight import wait_until_done
 
 TTL_S: Final = 10.0
 TIMEOUT_S: Final = 10.0
@@ -107,7 +106,7 @@ class Lease:
             end = Release(began.name, began.owner) if isinstance(began, Acquire) else Revoke(self.id)
             # The end follows the holder's writes, or an Acquire that is still in flight.
             lane = self._store._write_lane if self._is_held else self._store._waiting_lane
-            await wait_until_done([self._store._end(end, lane)], timeout_s=wait_s)
+            await asyncio.wait([self._store._end(end, lane)], timeout=wait_s)
 
     async def _begin(self) -> asyncio.Task[None]:
         """Get the lease, and return the task that renews it until it is lost."""

@@ -5,7 +5,6 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from matchengine.store.machine import Holder
-from matchengine.util.work_in_flight import wait_until_done
 
 
 class Waiters:
@@ -26,7 +25,7 @@ class Waiters:
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._turns[token] = turn
         try:
-            await wait_until_done([turn, renewing, self._following], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([turn, renewing, self._following], return_when=asyncio.FIRST_COMPLETED)
         finally:
             del self._turns[token]
         if self._following.done():

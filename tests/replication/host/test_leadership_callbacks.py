@@ -119,7 +119,13 @@ def test_the_annotations_of_a_callback_are_not_evaluated(tmp_path):
     async def job(leading: OnlyForTypeCheckers) -> OnlyForTypeCheckers:  # noqa: F821
         pass
 
-    assert Cluster(tmp_path, "a").make("a").on_leadership(job) is job
+    async def wrong(leading: OnlyForTypeCheckers, other: int) -> None:  # noqa: F821
+        pass
+
+    node = Cluster(tmp_path, "a").make("a")
+    node.on_leadership(job)
+    with pytest.raises(TypeError, match="wrong cannot be called with one argument"):
+        node.on_leadership(wrong)
 
 
 def test_a_callback_without_its_parameter_is_refused_at_once(tmp_path):

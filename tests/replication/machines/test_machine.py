@@ -93,7 +93,7 @@ def test_what_cannot_be_in_a_set_is_no_command():
             return len(tags)
 
     assert Tags().apply(entries(b"[[1]]", b"[1, 2]")) == [b"-malformed command", b"+2"]
-    with pytest.raises(TypeError, match="unhashable"):
+    with pytest.raises(TypeError, match="hashable"):
         codec_of(Tags).encode([[1]])
 
 
