@@ -19,8 +19,7 @@ from typing import NamedTuple
 
 from cyclopts import Argument
 
-from docs import python_pages
-from docs.site_pages import replace_links
+from docs import python_pages, site_pages
 from matchengine.cli.main import app, import_commands
 from matchengine.cli.node import PREFIX
 from matchengine.compat import PUBLIC_MODULES
@@ -328,7 +327,7 @@ def finished(path: str, text: str) -> str:
         page = "" if is_to_own_section else posixpath.relpath(link["page"], posixpath.dirname(path))
         return f"]({page}{link['anchor']})"
 
-    title, _, body = replace_links(text, relative).partition("\n")
+    title, _, body = site_pages.replace_links(text, relative).partition("\n")
     return f"{title}\n\n{NOTE}\n\n{body.strip()}\n"
 
 
