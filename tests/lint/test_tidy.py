@@ -197,5 +197,5 @@ def test_every_dependency_is_pinned() -> None:
         *settings["dependency-groups"]["dev"],
     ]
     pins = [line for line in (ROOT / "constraints.txt").read_text().splitlines() if not line.startswith("#")]
-    assert all(re.fullmatch(r"[\w.-]+==[\w.]+(; python_version .+)?", pin) for pin in pins)
+    assert all(re.fullmatch(r"[\w.-]+==[\w.]+", pin) for pin in pins)
     assert {normal(name) for name in asked} <= {normal(pin) for pin in pins}

@@ -22,11 +22,7 @@ class Unencodable(NamedTuple):
 
 def unencodable_in(result: Any) -> Unencodable | None:
     """The class that matters most; None if the type has none."""
-    try:
-        kind = info.type_info(result)
-    except TypeError:  # msgspec 0.21 decodes a Literal of numbers and strings, but cannot describe it
-        return None
-    found = _unencodable_in(kind, set(), is_certain=True)
+    found = _unencodable_in(info.type_info(result), set(), is_certain=True)
     return max(found, key=lambda each: each.is_in_every_result, default=None)
 
 

@@ -4,14 +4,13 @@ A new configuration entry could conflict with entries of other surviving nodes. 
 committed or not, are replaced by a snapshot with the new configuration.
 """
 
-from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import batched
 from typing import Final
 
 from matchengine.replication.contracts.keeper import keeper_of, run_now
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.contracts.storage import SnapshotStore
-from matchengine.replication.raft.types import Configuration, Entry, EntryType, Index, Restored, SnapshotMeta, Term
+from matchengine.replication.raft.types import Configuration, EntryType, Index, Restored, SnapshotMeta, Term
 from matchengine.replication.replica.applier import freeze
 from matchengine.replication.sessions import SessionMachine
 
@@ -50,14 +49,10 @@ def recover(
         start = restored.snapshot.index
         machine.restore(snapshots.open(restored.snapshot))
     run_now(keeper.resume(start))
-    for commands in _batches(e for e in restored.entries if e.index > start and e.type is EntryType.COMMAND):
-        machine.apply(commands)
+    later = (entry for entry in restored.entries if entry.index > start and entry.type is EntryType.COMMAND)
+    for commands in batched(later, _BATCH, strict=False):
+        machine.apply(list(commands))
         run_now(keeper.passed(commands[-1].index))
     if sessions is not None:
         sessions.become_successor(index, configuration)
     return freeze(machine, snapshots, SnapshotMeta(index, term, configuration, _CONFIGURATION_INDEX), start)()
-
-
-def _batches(entries: Iterator[Entry]) -> Iterable[list[Entry]]:
-    while batch := list(islice(entries, _BATCH)):
-        yield batch

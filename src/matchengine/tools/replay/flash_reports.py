@@ -2,6 +2,7 @@
 
 import hashlib
 from collections.abc import Iterable, Iterator
+from itertools import batched
 from typing import Final
 
 import msgspec
@@ -61,7 +62,7 @@ def judge_flash(
 ) -> FlashOutcome:
     """Count the trades, hash the report stream, and write it to ``reports`` if given."""
     digest, trades, first = hashlib.sha256(), 0, True
-    for lines in _chunks(report_lines(recording, answers)):
+    for lines in batched(report_lines(recording, answers), _LINES_PER_WRITE, strict=False):
         trades += sum(line.startswith("1,") for line in lines)
         text = ("" if first else "\n") + "\n".join(lines)
         first = False
@@ -69,14 +70,3 @@ def judge_flash(
         if reports is not None:
             reports.write(text)
     return FlashOutcome(trades, digest.hexdigest())
-
-
-def _chunks(lines: Iterator[str]) -> Iterator[list[str]]:
-    chunk: list[str] = []
-    for line in lines:
-        chunk.append(line)
-        if len(chunk) == _LINES_PER_WRITE:
-            yield chunk
-            chunk = []
-    if chunk:
-        yield chunk

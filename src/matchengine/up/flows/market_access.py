@@ -5,6 +5,7 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, suppress
 from decimal import Decimal
+from itertools import batched
 from typing import Final, NamedTuple, Protocol
 
 from matchengine.errors import MatchEngineError
@@ -182,8 +183,8 @@ def exit_rate_of(terms: ContractTerms | futures_pb2.ContractTerms, highest_own_t
 
 def batches_of(commands: Sequence[CommandRecord]) -> Iterator[bytes]:
     """One packed batch, unless the commands do not fit into a log entry."""
-    for start in range(0, len(commands), MAX_COMMANDS):
-        yield pack_batch(b"".join([command.pack() for command in commands[start : start + MAX_COMMANDS]]))
+    for batch in batched(commands, MAX_COMMANDS, strict=False):
+        yield pack_batch(b"".join([command.pack() for command in batch]))
 
 
 class ClusterAccess:
