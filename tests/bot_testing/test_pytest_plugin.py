@@ -16,7 +16,11 @@ def test_the_example_and_the_tests_of_the_guide_pass(tmp_path):
     for name in ("stop_bot.py", "test_stop_bot.py", "retries.py"):
         shutil.copy(ROOT / "examples" / name, tmp_path)
     with_markers, with_streams, with_a_file = (block.text for block in run_by(__file__, "docs/guides/test-venue.md"))
-    output = run_pytest(tmp_path, test_markers=with_markers, test_streams=with_streams, test_file=with_a_file)
+    # ccxt gives aiohttp an option that this Python no longer needs.
+    warnings = ("-W", "ignore:enable_cleanup_closed ignored:DeprecationWarning")
+    output = run_pytest(
+        tmp_path, *warnings, test_markers=with_markers, test_streams=with_streams, test_file=with_a_file
+    )
     assert "15 passed in" in output, output
 
 
