@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 from collections import Counter
 
 import pytest
@@ -50,8 +51,8 @@ def risen(recorded, counted):
 @pytest.mark.timeout(900)
 def test_no_count_has_risen():
     block = recorded_block()
-    version = re.search(r"Python (\d+\.\d+\.\d+)", block)[1]
-    if version != platform.python_version():
+    version = re.search(r"Python (\d+\.\d+)\.", block)[1]
+    if version != sysconfig.get_python_version():
         pytest.skip(f"the counts were recorded with Python {version}, and this is {platform.python_version()}")
     advice = "make bench PARTS=counts BESIDE=COMMIT names the functions that cost more than in an earlier commit"
     assert risen(counts_in(block), counted_now("counts")) == {}, advice
