@@ -42,12 +42,12 @@ def test_the_pages_name_every_part(page):
     assert set(PARTS) <= set(re.findall(r"`(\w+)`", section))
 
 
-@pytest.mark.parametrize("failing", ["valgrind", "tests/house", "lowest"])
-def test_a_failure_stops_no_other_part(monkeypatch, capsys, failing):
+@pytest.mark.parametrize(("failing", "part"), [("valgrind", "package"), ("tests/house", "package"), ("fuzz", "memory")])
+def test_a_failure_stops_no_other_part(monkeypatch, capsys, failing, part):
     monkeypatch.setattr(night, "succeeds", lambda *command: failing not in command)
     assert night.main([]) == 1
     verdicts = dict(re.findall(r"(\w+) +(passed|FAILED) in", capsys.readouterr().out))
-    assert verdicts == dict.fromkeys(PARTS, "passed") | {"package": "FAILED"}
+    assert verdicts == dict.fromkeys(PARTS, "passed") | {part: "FAILED"}
     assert night.main(["rules"]) == 0
 
 

@@ -40,7 +40,7 @@ NOT_EXPORTED = {
 }
 
 
-@pytest.mark.parametrize("module", PUBLIC)
+@pytest.mark.parametrize("module", sorted(PUBLIC))
 def test_public_annotations_can_be_evaluated(module):
     """``inspect.signature`` evaluates them, so they must name nothing that only type checkers import."""
     module = import_module(module)
