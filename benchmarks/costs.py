@@ -17,6 +17,8 @@ from matchengine.cluster.directories import work_directory
 SIZES = (1_000, 10_000)
 #: The scenarios need more orders than a gateway allows.
 FEW_ORDERS = 250
+#: Whether a growing array is copied depends on the heap, and the copy would count for whichever command meets it.
+_WITHOUT_REALLOC = ("--toggle-collect=realloc", "--collect-atstart=yes")
 
 
 async def of_commands(_plan: Plan) -> Rows:
@@ -30,7 +32,8 @@ async def of_commands(_plan: Plan) -> Rows:
     with work_directory(None) as directory:
         file = directory / "recordings"
         file.write_bytes(pickle.dumps(([*recordings(FEW_ORDERS)], counted)))
-        command = ["env", *under_callgrind(directory), sys.executable, "-m", "benchmarks.cost_pass", str(file)]
+        program = [sys.executable, "-m", "benchmarks.cost_pass", str(file)]
+        command = ["env", *under_callgrind(directory), *_WITHOUT_REALLOC, *program]
         await asyncio.to_thread(subprocess.run, command, cwd=ROOT, check=True)
         for number, (row, column) in enumerate(cells, 1):
             rows[row][column] = counted_profile(directory, number).total() / 1000
