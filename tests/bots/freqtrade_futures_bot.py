@@ -11,3 +11,7 @@ class FuturesTrips(RoundTrips):
 
     def leverage(self, **kwargs):
         return 10
+
+    def bot_loop_start(self, current_time, **kwargs):
+        self.wallets.update()
+        super().bot_loop_start(current_time, **kwargs)

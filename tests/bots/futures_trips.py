@@ -43,7 +43,7 @@ class FuturesScenario(Scenario):
 def liquidation_and_stop(scenario):
     scenario.buy()
     (position,) = scenario.reader.wallet().positions
-    # The mark jumps over the stop, and stays there: freqtrade looks for a liquidation once its next stop is refused.
+    # The mark jumps over the stop.
     scenario.set_mark(str(int(Decimal(position.liquidation_price)) - 1))
     scenario.until(lambda: scenario.position() == 0, "the position is liquidated")
     # freqtrade books the liquidation's fill, and never reads what the insurance fund has taken beyond it.

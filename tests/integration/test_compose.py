@@ -5,8 +5,6 @@ import os
 import re
 import shutil
 import subprocess
-import urllib.request
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -24,6 +22,7 @@ from matchengine.sync import ExchangeClient, ExchangeReader
 from signed_requests import rest_request
 from tiers import nightly_but_last
 from waiting import TIMEOUT_S, until
+from web_pages import content_at
 
 pytestmark = pytest.mark.ci
 
@@ -104,8 +103,8 @@ def test_certificates_that_an_interrupted_start_has_not_made_are_made_by_the_nex
 
 
 def markets_at(address):
-    with suppress(OSError), urllib.request.urlopen(f"http://{address}/api/v3/exchangeInfo", timeout=5) as page:
-        return [each["baseAsset"] for each in json.load(page)["symbols"]]
+    page = content_at(f"http://{address}/api/v3/exchangeInfo")
+    return [each["baseAsset"] for each in json.loads(page)["symbols"]] if page else None
 
 
 def gateway_of(services):
@@ -261,8 +260,7 @@ def test_the_containers_come_up_and_there_is_a_market():
         return "3 voters, quorum 2; 3 answer" in status and status
 
     def has_alerts():
-        with urllib.request.urlopen("http://127.0.0.1:9090/api/v1/rules", timeout=5) as page:
-            return b"MatchengineNoLeader" in page.read()
+        return b"MatchengineNoLeader" in content_at("http://127.0.0.1:9090/api/v1/rules")
 
     try:
         assert done(f"{compose} up --detach").returncode == 0

@@ -96,7 +96,7 @@ def network(tmp_path, tmp_path_factory, namespaces):
         pytest.skip("it needs `tests/install.sh nginx`, nftables, curl and systemd")
     if find_server() is None:
         pytest.skip("PostgreSQL is not installed: apt install postgresql")
-    if Path(sys.base_prefix).is_relative_to(Path.home()):
+    if Path(sys.base_prefix).resolve().is_relative_to(Path.home()):
         pytest.skip("services need a Python outside the home directory")
     release = program_at(RELEASE, tmp_path_factory, ".")
     git = ["git", f"--git-dir={tmp_path}/origin", "-c", "user.name=test", "-c", "user.email=test@localhost"]

@@ -15,6 +15,7 @@ WITHOUT_LINUX = """
 import os, socket
 for name in "posix_fallocate fdatasync memfd_create sched_getaffinity sched_setaffinity pidfd_open eventfd".split():
     vars(os).pop(name, None)
+os.process_cpu_count = os.cpu_count  # as Python does without sched_getaffinity
 for name in "TCP_KEEPIDLE TCP_USER_TIMEOUT TCP_INFO TCP_QUICKACK TCP_CORK SO_PEERCRED".split():
     vars(socket).pop(name, None)
 import matchengine.cli.web, matchengine.gateways.web.serving

@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import urllib.request
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from uv import find_uv_bin
 
 from matchengine.cluster.processes import free_addresses
 from waiting import until
+from web_pages import content_at
 
 pytestmark = pytest.mark.ci
 
@@ -53,11 +53,6 @@ def printed(reader, script, *before):
     done = subprocess.run([*before, "bash", "-euc", script], **reader, capture_output=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
-
-
-def content_of(address):
-    with suppress(OSError), urllib.request.urlopen(address) as answer:
-        return answer.read()
 
 
 def test_the_demonstration_runs(reader):
@@ -131,7 +126,7 @@ def test_the_notebook_opens(reader):
         try:
             found = next(filter(None, (ADDRESS_OF_JUPYTER.search(line) for line in shell.stderr)))
             address = f"{found[1]}/api/contents/notebook.ipynb?{found[2]}"
-            assert b"From a cluster to a chart" in until(lambda: content_of(address), "Jupyter listens")
+            assert b"From a cluster to a chart" in until(lambda: content_at(address), "Jupyter listens")
         finally:
             os.killpg(shell.pid, signal.SIGKILL)
 

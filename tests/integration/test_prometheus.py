@@ -4,9 +4,7 @@ import json
 import re
 import signal
 import subprocess
-import urllib.error
 import urllib.parse
-import urllib.request
 from contextlib import contextmanager
 
 import pytest
@@ -15,6 +13,7 @@ from tests.integration.conftest import TIMEOUT_S
 
 from matchengine.cluster.processes import free_addresses
 from waiting import until
+from web_pages import content_at
 
 pytestmark = pytest.mark.ci
 
@@ -26,11 +25,8 @@ class Prometheus:
         self._url = f"http://{address}/api/v1/"
 
     def ask(self, what, **parameters):
-        try:
-            with urllib.request.urlopen(f"{self._url}{what}?{urllib.parse.urlencode(parameters)}") as answer:
-                return json.load(answer)["data"]
-        except urllib.error.URLError:
-            return None
+        answer = content_at(f"{self._url}{what}?{urllib.parse.urlencode(parameters)}")
+        return json.loads(answer)["data"] if answer else None
 
     def values(self, query):
         """Value by instance."""
