@@ -267,7 +267,7 @@ def test_the_containers_come_up_and_there_is_a_market():
         assert until(lambda: markets_at("127.0.0.1:8080"), "the gateway knows the instruments") == ["ACME"]
         before = until(complete_status, "all nodes answer")
         assert "secret" in done(MAKE_KEY).stdout.lower()
-        until(has_alerts, "Prometheus has the alerts", despite=OSError)
+        until(has_alerts, "Prometheus has the alerts")
 
         assert done(REPLACE_VOLUME).returncode == 0
         assert replaced_between(before, until(complete_status, "all nodes answer again")) == ["node2"]
