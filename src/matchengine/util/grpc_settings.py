@@ -1,9 +1,8 @@
 """The settings of gRPC in the processes of the commands.  gRPC reads them once, when it is imported.
 
-gRPC moves bytes by an engine of its own threads.  Without it a message on a stream
-takes about a quarter less processor time (1.85.1, two processes, 100-byte messages: 132 to 142
-instead of 168 to 180 microseconds of the client's).  Commands fork only to start other programs,
-so they need no fork handlers either.
+gRPC moves bytes by an engine of its own threads, which costs processor time for each message.
+Only a client's connections can do without it.  Commands fork only to start other programs, so
+they need no fork handlers either.
 
 Users' programs keep gRPC's own settings.  Without that engine, a synchronous channel that
 reconnects stands still until the deadline of the call, unless the process also uses ``grpc.aio``,
