@@ -36,7 +36,7 @@ def sanitized_copy(tmp_path_factory):
     directory = tmp_path_factory.mktemp("sanitized")
     # No optimization, because compiling takes longer than the test.
     flags = f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined {WITHOUT_AVX2}"
-    compile_copy(directory, sys.executable, CFLAGS=flags, LDFLAGS=SANITIZERS)
+    compile_copy(directory, CFLAGS=flags, LDFLAGS=SANITIZERS)
     for source in directory.glob("src/**/*.pyx"):
         (module,) = source.parent.glob(f"{source.stem}.*.so")
         assert b"__asan_report_load" in module.read_bytes()
@@ -73,4 +73,4 @@ def test_the_compiled_kernel_keeps_to_its_memory(sanitized_environment, search, 
 @pytest.mark.nightly
 @pytest.mark.timeout(1500)
 def test_the_compiled_book_keeps_to_its_memory(sanitized_copy, sanitized_environment):
-    check_book(sanitized_copy, sys.executable, sanitized_environment)
+    check_book(sanitized_copy, sanitized_environment)
