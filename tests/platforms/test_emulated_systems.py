@@ -226,7 +226,9 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
 
     # Wine reports our own CPU time as that of any other process, so it cannot tell whether a child is at work.
     left_out = ("child_that_is_polled", "pools_of_processes_that_stay")
-    assert run_bot("every_wait.py", "alarms", *left_out)["ending"] == "the bot has ended by itself"
+    # Windows has no alarm signal, and cannot poll a plain pipe.
+    left_out += ("alarms", "thread_that_reads_a_pipe")
+    assert run_bot("every_wait.py", *left_out)["ending"] == "the bot has ended by itself"
     results = []
     for _ in range(2):
         # In 45 minutes: a buy every 2 minutes, another every 3, and a sale for each closed candle of the stream.
