@@ -44,7 +44,19 @@ class Quoter(FixClient):
             await asyncio.sleep(0.2)
 
     async def _converse(self, reader, writer):
-        self._socket = SimpleNamespace(sendall=writer.write, recv=lambda _: b"")
+        # Each write makes asyncio add up the sizes of all that wait, so a turn's messages are written together.
+        unsent = []
+
+        def flush():
+            writer.write(b"".join(unsent))
+            unsent.clear()
+
+        def sendall(data):
+            if not unsent:
+                asyncio.get_running_loop().call_soon(flush)
+            unsent.append(data)
+
+        self._socket = SimpleNamespace(sendall=sendall, recv=lambda _: b"")
         self._unread = bytearray()
         self._asked = 0
         self.send("A", *LOGON)

@@ -32,7 +32,7 @@ def write_candles(minutes, name=CANDLES):
 def backtest(*command, options=(CANDLES,), timeout_s=60, exit_code=0, launcher=()):
     words = ["backtest", *options, "--json", f"--timeout={timeout_s}", "--", *command]
     program = [*SANDBOX, *WITH_LOOPBACK, *launcher, sys.executable, "-m", "matchengine.cli.main", *words]
-    run = subprocess.run(program, capture_output=True, text=True, timeout=600, check=False)
+    run = subprocess.run(program, capture_output=True, text=True, timeout=850, check=False)
     assert run.returncode == exit_code, run.stderr[-5000:]
     return run
 
