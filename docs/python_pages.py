@@ -18,8 +18,23 @@ from operator import attrgetter
 from types import FunctionType, ModuleType
 from typing import is_typeddict
 
-from matchengine import BlockingClient, compat
+from matchengine import BlockingClient
 
+#: The modules whose ``__all__`` is the public API, in the order of docs/reference/releases.md.
+PUBLIC_MODULES = (
+    "matchengine",
+    "matchengine.book",
+    "matchengine.sync",
+    "matchengine.store",
+    "matchengine.client",
+    "matchengine.data",
+    "matchengine.exchange.codec",
+    "matchengine.cluster.local",
+    "matchengine.service",
+    "matchengine.cli.serving",
+    "matchengine.testing",
+    "matchengine.testing.simulator",
+)
 DIRECTORY = "docs/generated"
 #: Longer signatures have one parameter on each line.
 MAX_SIGNATURE_WIDTH = 80
@@ -153,7 +168,7 @@ def function_signature(function: Function, module: str) -> str:
 def public_names() -> dict[int, str]:
     """The full name of each public class, function and module by its ``id``, in the first module that exports it."""
     names: dict[int, str] = {}
-    for module in map(import_module, compat.PUBLIC_MODULES):
+    for module in map(import_module, PUBLIC_MODULES):
         for name in module.__all__:
             names.setdefault(id(getattr(module, name)), f"{module.__name__}.{name}")
     return names
@@ -207,8 +222,8 @@ def class_section(name: str, kind: type) -> Section:
 
 
 def is_ours(kind: type) -> bool:
-    """Whether this package defines a class, other than for the spellings of earlier releases."""
-    return kind.__module__.startswith("matchengine.") and kind.__module__ != compat.__name__
+    """Whether this package defines a class."""
+    return kind.__module__.startswith("matchengine.")
 
 
 def class_signature(name: str, kind: type) -> str:
@@ -349,7 +364,7 @@ def sections_of(module: str) -> dict[str, Section]:
 def link_targets() -> dict[str, str]:
     """Where each full name is described.  Equal anchors are numbered, as code hosts do."""
     targets = {}
-    for module in compat.PUBLIC_MODULES:
+    for module in PUBLIC_MODULES:
         targets[module] = page_of(module)
         earlier = Counter([module.replace(".", "")])
         for heading in sections_of(module):
@@ -402,7 +417,7 @@ def index_page() -> str:
         "[exchange.proto](proto/matchengine/v1/exchange.proto) describes the fields of messages such as `pb.Report`.",
         "",
     ]
-    for module in compat.PUBLIC_MODULES:
+    for module in PUBLIC_MODULES:
         summary = inspect.getdoc(import_module(module)).splitlines()[0].removeprefix(f"{module}: ")
         lines.append(f"- [`{module}`]({page_of(module)}): {markdown(summary, module)}")
     return "\n".join([*lines, ""])

@@ -22,7 +22,6 @@ from cyclopts import Argument
 from docs import python_pages, site_pages
 from matchengine.cli.main import app, import_commands
 from matchengine.cli.node import PREFIX
-from matchengine.compat import PUBLIC_MODULES
 from matchengine.exchange.types import Reason
 from matchengine.export import monitor
 from matchengine.up.venue_file import keys
@@ -315,7 +314,7 @@ def pages() -> dict[str, str]:
         f"{directory}/reasons.md": reasons(),
         f"{directory}/metrics.md": metrics(),
         f"{directory}/python.md": python_pages.index_page(),
-        **{python_pages.page_of(module): python_pages.module_page(module) for module in PUBLIC_MODULES},
+        **{python_pages.page_of(module): python_pages.module_page(module) for module in python_pages.PUBLIC_MODULES},
     }
 
 

@@ -113,8 +113,7 @@ def test_options_bound_what_a_node_keeps_for_feeds(monkeypatch):
     started = []
     monkeypatch.setattr("matchengine.cli.node.log_to_stderr", lambda *_: None)
     monkeypatch.setattr("matchengine.cli.node.run_process", lambda _config, machine, *_, **__: started.append(machine))
-    with pytest.warns(DeprecationWarning, match="feed_batches .* has no effect"):
-        assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3", "--feed-batches", "50"]) == 0
+    assert main(["node", "--id", "a", "--data-dir", "d", "--feed-memory", "3"]) == 0
     assert started[0].inner.journal._memory_bytes == 3 * 2**20
 
 

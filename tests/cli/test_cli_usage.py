@@ -175,7 +175,7 @@ def test_the_help_shows_neither_empty_defaults_nor_options_without_effect(capsys
     shown = " ".join(capsys.readouterr().out.replace("│", " ").split())
     assert "[default: 127.0.0.1:50051]" in shown
     assert "[default: matchengine]" in shown
-    for hidden in ('[default: ""]', "[default: None]", "--feed-batches", "--quiet-share"):
+    for hidden in ('[default: ""]', "[default: None]"):
         assert hidden not in shown
 
 

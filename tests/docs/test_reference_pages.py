@@ -11,7 +11,6 @@ from tests.docs.page_blocks import ROOT
 from docs import python_pages
 from docs import reference_pages as pages
 from matchengine.cli.main import COMMANDS, app
-from matchengine.compat import PUBLIC_MODULES
 from matchengine.exchange.types import Reason
 from matchengine.gateways.fix.settings_file import SESSION_KEYS
 from matchengine.gateways.web.server.strict import MarketFilters
@@ -132,7 +131,7 @@ def test_writing_the_listed_defaults_changes_nothing(table, text):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("module", PUBLIC_MODULES)
+@pytest.mark.parametrize("module", python_pages.PUBLIC_MODULES)
 def test_every_public_name_and_method_is_on_the_page_of_its_module(module):
     text = python_pages.module_page(module)
     for name in import_module(module).__all__:

@@ -6,8 +6,7 @@ import subprocess
 import sys
 
 import pytest
-
-from matchengine.compat import PUBLIC_MODULES
+from docs.python_pages import PUBLIC_MODULES
 
 pytestmark = pytest.mark.ci
 

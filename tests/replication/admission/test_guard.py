@@ -2,8 +2,6 @@
 
 import asyncio
 import gc
-import subprocess
-import sys
 
 import grpc
 import pytest
@@ -15,7 +13,7 @@ from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1.exchange_pb2 import DepthRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeClient
 
 STATUS = "/matchengine.v1.Cluster/Status"
 MAX_CONCURRENT_STREAMS = b"\0\3"
@@ -73,21 +71,3 @@ async def test_a_refused_call_leaves_nothing_of_the_node_to_the_garbage_collecto
         assert freed
     finally:
         gc.enable()
-
-
-async def test_what_belonged_to_removed_mechanisms_is_accepted_and_says_that_it_has_no_effect(nodes):
-    with pytest.warns(DeprecationWarning, match="has no effect") as caught:  # noqa: PT031 - each warns
-        node = nodes.make(quiet_share=12)
-        await ExchangeReader("127.0.0.1:1", background=True).close()
-        await node.turns.go_on("a feed")
-        await node.port_watch.over_memory()
-    names = [str(each.message).split()[0] for each in caught]
-    assert names == ["quiet_share", "background=", "RaftNode.turns", "RaftNode.port_watch"]
-
-
-@pytest.mark.ci
-def test_the_command_says_that_quiet_share_has_no_effect(tmp_path):
-    options = ("--id", "a", "--data-dir", tmp_path, "--quiet-share", "12", "--print-config")
-    command = (sys.executable, "-m", "matchengine.cli.main", "node", *options)
-    done = subprocess.run(command, capture_output=True, text=True, check=True)
-    assert "quiet_share is deprecated and has no effect" in done.stderr

@@ -343,9 +343,3 @@ async def test_a_start_that_is_cancelled_as_the_server_starts_leaves_no_error_in
         await starting
     await asyncio.sleep(0)
     assert [r.getMessage() for r in caplog.records if r.levelno >= logging.WARNING] == []
-
-
-def test_the_gatherer_of_commands_is_deprecated_and_still_there(tmp_path: Path) -> None:
-    made = node(tmp_path, Counter())
-    with pytest.warns(DeprecationWarning, match="RaftNode.commands is deprecated; use RaftNode.propose_command"):
-        assert made.commands is made.group.commands

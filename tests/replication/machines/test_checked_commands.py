@@ -140,7 +140,7 @@ async def test_refusals_name_the_field_and_leave_the_session_in_order(tmp_path, 
     if engine != "matchengine":
         request.getfixturevalue("go_programs")
     config = founder(tmp_path, engine=engine)
-    async with Node(config, Keys()) as node:
+    async with Node(config, Keys()):
         async with Client([config.address], timeout_s=TIMEOUT_S) as client:
             commands = [each for data in UNREADABLE for each in (data, b'{"key":"a"}')]
             answers = await asyncio.gather(*map(client.apply, commands))
@@ -151,8 +151,6 @@ async def test_refusals_name_the_field_and_leave_the_session_in_order(tmp_path, 
         async with MachineClient(OwnedKeys, config.address, timeout_s=TIMEOUT_S) as client:
             with pytest.raises(RejectedError, match=r"Put\.owner"):
                 await client.apply(OwnedPut("a", "alice"))
-        with pytest.warns(DeprecationWarning, match="propose"):
-            assert (await node.propose(b"{}")).result == b"-malformed command"
 
 
 @on_each_backend

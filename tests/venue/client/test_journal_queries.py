@@ -94,8 +94,6 @@ def test_the_status_is_that_of_each_node():
     nodes = (Node(status=JournalStatus(index=4)), Node(status=JournalStatus(index=5)))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
         assert {at: each.index for at, each in reader.journal_status().items()} == {addresses[0]: 4, addresses[1]: 5}
-        with pytest.deprecated_call():
-            assert len(reader.journal_status(required=True)) == 2
 
 
 def test_times_keep_their_zone_and_their_microseconds():

@@ -179,7 +179,7 @@ class SimulatedClient:
             self._session.driver.add(ticket.command, ticket)
 
     def _command(self) -> bytes:
-        return self.context.command(self._chance, self.number, self.submitted, self._known)
+        return self.context.workload.command(self._chance, self.number, self.submitted, self._known)
 
     # --- callbacks of the session ----------------------------------------------------------
 
