@@ -7,8 +7,8 @@ import pytest
 
 from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cli.cluster_verdict import quorum_line, verdict_of
-from matchengine.replication.client.admin import member_status
-from matchengine.replication.client.admin.member_status import probe_cluster
+from matchengine.replication.client.admin import probing
+from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
@@ -159,7 +159,7 @@ class Passing(Network):
 
 @pytest.mark.parametrize("passing", [node("leader", term=1), node(index=12, term=3), node(voters="abcd")])
 async def test_a_passing_state_gives_no_alarm(monkeypatch, passing):
-    monkeypatch.setattr(member_status, "_DOUBT_PAUSE_S", 0)
+    monkeypatch.setattr(probing, "_DOUBT_PAUSE_S", 0)
     assert verdict_of(await look(Passing(trio(c=passing)), 60)) == (0, [])
 
 
@@ -186,6 +186,6 @@ async def test_followers_that_answer_later_than_a_busy_leader_are_not_ahead():
 
 
 async def test_another_membership_is_found_on_a_node_that_is_always_behind(monkeypatch):
-    monkeypatch.setattr(member_status, "_DOUBT_PAUSE_S", 0)
+    monkeypatch.setattr(probing, "_DOUBT_PAUSE_S", 0)
     found = await look(Busy(trio(c=node(voters="c")), lag=30), 0.5)
     assert "the nodes disagree about the membership" in verdict_of(found).lines

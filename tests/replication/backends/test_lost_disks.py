@@ -14,7 +14,7 @@ from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DivergedError, MatchEngineError
 from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.admin.member_status import probe_cluster
+from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.host import recalling
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership

@@ -9,7 +9,7 @@ from async_waiting import until
 from matchengine.cli.cluster_verdict import verdict_of
 from matchengine.cli.exits import Exit
 from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.admin.member_status import probe_cluster
+from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.contracts.levels import Levels
 

@@ -11,13 +11,8 @@ from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cli.cluster_verdict import quorum_line
 from matchengine.cli.main import main
 from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.admin.member_status import (
-    ClusterStatus,
-    MemberStatus,
-    MemberSuffrage,
-    go_duration_ms,
-    probe_cluster,
-)
+from matchengine.replication.client.admin.member_status import ClusterStatus, MemberStatus, MemberSuffrage
+from matchengine.replication.client.admin.probing import go_duration_ms, probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.server_role import MemberRole
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata

@@ -14,7 +14,7 @@ import msgspec
 from matchengine.cluster.directories import work_directory
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import ExecType, Limit
-from matchengine.replication.client.admin.member_status import probe_cluster
+from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.testing.linearizability import Verdict
 from matchengine.tools.audit.run import Audit, Findings

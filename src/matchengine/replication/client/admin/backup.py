@@ -6,8 +6,8 @@ from contextlib import suppress
 from typing import BinaryIO, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.client.admin.member_status import known_members
 from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin.probing import known_members
 from matchengine.replication.client.nodes.server_role import is_leader
 
 #: How long a node may take for the next part.  Before the first one it copies the state and computes its hash.

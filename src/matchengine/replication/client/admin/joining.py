@@ -12,8 +12,8 @@ from typing import Final
 import grpc
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.replication.client.admin.member_status import go_duration_ms
 from matchengine.replication.client.admin.operations import Admin
+from matchengine.replication.client.admin.probing import go_duration_ms
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 #: Joining fails if no leader has reached the node for this long.  A snapshot may take longer, as heartbeats continue.
