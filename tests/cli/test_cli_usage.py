@@ -46,7 +46,7 @@ CASES = [
     ("order", "ID: give either the order's client id or --order-id"),
     ("order 1 --order-id 2", "ID: give either the order's client id or --order-id"),
     ("quote ACME hold 1", '"hold" for SIDE'),
-    ("cluster status --addresses a:1,b:x", "addresses: port 'x' is not a number"),
+    ("cluster status --addresses a:1,b:x", "addresses: 'b:x' is not of the form host:port"),
     ("cluster upgrade --level 1", "feature level: '1' is not LIBRARY.MACHINE"),
     ("node --id a --data-dir d --feature-level 0.0", "feature_level: 0.0 is for nodes that found a cluster"),
     ("node --id a --data-dir d --bootstrap --feature-level x", "feature level: 'x' is not LIBRARY.MACHINE"),
@@ -109,7 +109,7 @@ def test_an_empty_value_is_not_a_missing_one(capsys, arguments, words):
 @pytest.mark.parametrize("scheme", ["", "multi:///"])
 def test_every_command_takes_targets_in_one_notation(capsys, command, option, scheme):
     assert main([*command.split(), option, f"{scheme}a:1,b:x"]) == 2
-    assert "addresses: port 'x' is not a number" in capsys.readouterr().err
+    assert "addresses: 'b:x' is not of the form host:port" in capsys.readouterr().err
 
 
 def test_a_gateway_explains_why_it_cannot_listen(capsys):

@@ -29,6 +29,7 @@ from matchengine.up.directory import running_addresses
 from matchengine.up.venue_file.model import VenueFile
 from matchengine.up.venue_file.plan import keys_of
 from matchengine.up.venue_file.reading import read_venue
+from matchengine.util.addresses import parse_address
 from matchengine.util.interruptible import InterruptibleFuture
 from matchengine.util.printable import json_line, printable
 from matchengine.util.system import command_line
@@ -59,7 +60,7 @@ _SHARED: Final = (
     inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json),
 )
 #: Where a gateway is reached that listens on every interface.
-_LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104 - only recognized here
+_LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - only recognized here
 #: The codes of a parameter that is wrong, and of one that is empty.
 _USAGE_CODES: Final = (-1102, -1105)
 
@@ -161,14 +162,14 @@ def _text(value: object) -> str:
 
 def _connection(address: str, https: Path | None) -> http.client.HTTPConnection:
     """Without a timeout, because a long advance takes a while."""
-    host, _, port = address.rpartition(":")
-    address = f"{_LOOPBACK.get(host, host)}:{port}"
+    host, port = parse_address(address)
+    host = _LOOPBACK.get(host, host)
     if https is None:
-        return http.client.HTTPConnection(address)
+        return http.client.HTTPConnection(host, port)
     # The venue's own certificate is trusted, whichever names it has and whoever has issued it.
     context = ssl.create_default_context(cafile=https / CERTIFICATE)
     context.check_hostname, context.verify_flags = False, ssl.VERIFY_X509_PARTIAL_CHAIN
-    return http.client.HTTPSConnection(address, context=context)
+    return http.client.HTTPSConnection(host, port, context=context)
 
 
 for _name, _method in (CONTROLS | VIEWS).items():

@@ -14,8 +14,9 @@ import psutil
 from matchengine.replication.auth.directory import CERTIFICATE
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.up.venue_file.model import UpSettings
+from matchengine.util.addresses import Address, parse_address
 
-_EVERY_INTERFACE: Final = ("0.0.0.0", "[::]")  # noqa: S104 - only recognized here
+_EVERY_INTERFACE: Final = ("0.0.0.0", "::")  # noqa: S104 - only recognized here
 _LOOPBACK: Final = ("127.0.0.1", "localhost")
 _AUTHORITY_DAYS: Final = 36_500
 _CERTIFICATE_DAYS: Final = 365
@@ -25,12 +26,12 @@ _MIN_VALID: Final = timedelta(days=90)
 
 def web_urls(settings: UpSettings, address: str) -> list[str]:
     """What browsers open to reach the gateway that listens at ``address``; at least one."""
-    host, _, port = address.rpartition(":")
+    host, port = parse_address(address)
     hosts = [host]
     if host in _EVERY_INTERFACE:
         named = _certified(settings.https)[0] if settings.https else []
         hosts = [each for each in named if each not in _LOOPBACK and "*" not in each] or _own_hosts(host)
-    return [f"{'https' if settings.https else 'http'}://{each}:{port}/" for each in hosts]
+    return [f"{'https' if settings.https else 'http'}://{Address(each, port)}/" for each in hosts]
 
 
 def prepare_certificate(settings: UpSettings) -> None:
@@ -39,7 +40,7 @@ def prepare_certificate(settings: UpSettings) -> None:
         return
     from matchengine.replication.auth import authority  # noqa: PLC0415 - optional
 
-    host = settings.web.rpartition(":")[0]
+    host = parse_address(settings.web).host
     hosts = [*dict.fromkeys([*(_own_hosts(host) if host in _EVERY_INTERFACE else [host]), *_LOOPBACK])]
     named, ends = _certified(directory)
     if named != hosts or ends < datetime.now(UTC) + _MIN_VALID:
@@ -51,7 +52,7 @@ def prepare_certificate(settings: UpSettings) -> None:
 
 def _own_hosts(listening: str) -> list[str]:
     """The IPv4 addresses of this machine in its networks, or loopback without a network; for IPv6, its name."""
-    if listening.startswith("["):
+    if ":" in listening:
         return [socket.gethostname()]
     found = [
         ipaddress.IPv4Address(each.address)
@@ -63,7 +64,7 @@ def _own_hosts(listening: str) -> list[str]:
 
 
 def _certified(directory: Path) -> tuple[list[str], datetime]:
-    """The hosts of the certificate in a directory as URLs have them, and when it ends."""
+    """The hosts of the certificate in a directory, and when it ends."""
     from cryptography import x509  # noqa: PLC0415 - optional
 
     try:
@@ -72,4 +73,4 @@ def _certified(directory: Path) -> tuple[list[str], datetime]:
     except OSError, ValueError, x509.ExtensionNotFound:
         return [], datetime.now(UTC)
     hosts = [str(each.value) for each in names if isinstance(each, x509.DNSName | x509.IPAddress)]
-    return [f"[{each}]" if ":" in each else each for each in hosts], certificate.not_valid_after_utc
+    return hosts, certificate.not_valid_after_utc

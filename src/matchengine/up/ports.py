@@ -12,6 +12,7 @@ from typing import Final, Literal
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.up.venue_file.model import UpSettings, VenueFile
+from matchengine.util.addresses import Address, parse_address
 from matchengine.util.bind_errors import reserve, why_unusable
 
 _GATEWAYS: Final = {"web": "the web gateway", "fix": "the FIX gateway"}
@@ -53,8 +54,8 @@ def _usual_nodes(usual: list[str], before: list[str], warn: Callable[[str], None
 def gateway_address(file: VenueFile, key: Literal["web", "fix"], before: str, warn: Callable[[str], None]) -> str:
     """The address of a gateway, whose last start had the address ``before``."""
     address = file.up.web if key == "web" else file.up.fix
-    host, _, port = address.rpartition(":")
-    if port == "0":
+    host, port = parse_address(address)
+    if port == 0:
         return _other_address(host, before)
     cause = _obstacle(address) if key in file.unchosen_ports else ""
     if not cause:
@@ -72,10 +73,11 @@ def _obstacle(address: str) -> str:
 
 def _other_address(host: str, before: str) -> str:
     """With the port of the last start if that is still free, because bots may have it in their settings."""
-    same = f"{host}:{before.rpartition(':')[2]}"
-    if before and not why_unusable(same):
-        return same
-    return f"{host}:{free_addresses(1)[0].rpartition(':')[2]}"
+    if before:
+        same = str(Address(host, parse_address(before).port))
+        if not why_unusable(same):
+            return same
+    return str(Address(host, parse_address(free_addresses(1)[0]).port))
 
 
 def require_usable(
@@ -88,8 +90,8 @@ def require_usable(
     wanted = [(f"venue.port (node{number})", address, remedy) for number, address in enumerate(nodes, 1)]
     for key, address in gateways.items():
         if address:
-            host = address.rpartition(":")[0]
-            wanted.append((f"venue.{key}", address, f'; {key} = "{host}:0" in [venue] takes a free port'))
+            any_port = Address(parse_address(address).host, 0)
+            wanted.append((f"venue.{key}", address, f'; {key} = "{any_port}" in [venue] takes a free port'))
     with ExitStack() as reserved:
         for field, address, remedy in wanted:
             try:

@@ -22,6 +22,7 @@ from matchengine.up.flows.clock import stored_time_ns
 from matchengine.up.flows.events import OnEvent, VenueEvent
 from matchengine.up.venue_file.model import VenueFile
 from matchengine.util import system
+from matchengine.util.addresses import parse_address
 
 #: A child that was killed stays down for up to this time.
 _WATCH_S: Final = 1.0
@@ -162,9 +163,8 @@ def _failure(child: ChildProcess) -> ClusterError:
 
 
 async def _listens(address: str) -> bool:
-    host, _, port = address.rpartition(":")
     try:
-        _, writer = await asyncio.open_connection(host.strip("[]"), int(port))
+        _, writer = await asyncio.open_connection(*parse_address(address))
     except OSError:
         return False
     writer.close()

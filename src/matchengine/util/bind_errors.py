@@ -7,6 +7,7 @@ from contextlib import ExitStack, suppress
 from typing import Any, Final
 
 from matchengine.util import system
+from matchengine.util.addresses import parse_address
 
 #: As :func:`socket.getaddrinfo` returns it.
 type _Place = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
@@ -24,7 +25,7 @@ def bind_failure(field: str, address: str) -> str:
     """The error text for ``address`` (host:port), the value of ``field``; blocks while a name is resolved."""
     reason, number = _reason(address)
     is_elsewhere = number == errno.EADDRNOTAVAIL
-    port = address.rpartition(":")[2]
+    port = parse_address(address).port
     if is_elsewhere and field in ("order_entry", "metrics", "--listen"):
         option = "--" + field.removeprefix("--").replace("_", "-")
         remedy = f"give an address of this machine, such as 127.0.0.1:{port} (option {option})"
@@ -73,7 +74,7 @@ def _reserved(address: str) -> Iterator[socket.socket]:
 
 def _reason(address: str) -> tuple[str, int | None]:
     """The reason, and its error number, which is EADDRNOTAVAIL whenever the host is the cause, not the port."""
-    host, _, port = address.rpartition(":")
+    host, port = parse_address(address)
     try:
         places = _places(address)
     except OSError as error:
@@ -82,16 +83,16 @@ def _reason(address: str) -> tuple[str, int | None]:
         failure = _error(place)
         if failure is None:
             continue
-        if failure.errno == errno.EACCES and int(port) >= _FIRST_UNPRIVILEGED_PORT:
+        if failure.errno == errno.EACCES and port >= _FIRST_UNPRIVILEGED_PORT:
             return _EXCLUDED, failure.errno
         return _REASONS.get(failure.errno or 0, failure.strerror or str(failure)), failure.errno
     return "the port was in use a moment ago", errno.EADDRINUSE
 
 
 def _places(address: str) -> Sequence[_Place]:
-    host, _, port = address.rpartition(":")
+    host, port = parse_address(address)
     try:
-        return socket.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except UnicodeError as error:
         raise OSError("no host can have this name") from error
 

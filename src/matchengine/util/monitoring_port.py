@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from matchengine.errors import MatchEngineError
+from matchengine.util.addresses import parse_address
 from matchengine.util.bind_errors import bind_failure
 
 logger = logging.getLogger(__name__)
@@ -43,11 +44,9 @@ class MonitoringPort:
 
     async def start(self) -> None:
         """Listen; raises OSError, whose text names the address, the reason and the remedy."""
-        host, _, port = self._address.rpartition(":")
+        host, port = parse_address(self._address)
         try:
-            self._server = await asyncio.start_server(
-                self._connected, host.strip("[]"), int(port), limit=_MAX_HEAD_BYTES
-            )
+            self._server = await asyncio.start_server(self._connected, host, port, limit=_MAX_HEAD_BYTES)
         except OSError as error:
             raise OSError(await asyncio.to_thread(bind_failure, self._field, self._address)) from error
 

@@ -39,6 +39,7 @@ from matchengine.replication.client.nodes.channel_pool import Channels, ClusterI
 from matchengine.replication.client.nodes.cluster_check import replacement_of
 from matchengine.replication.client.nodes.connecting import LeaderFinder, parse_addresses
 from matchengine.replication.client.nodes.refusals import UnauthenticatedError
+from matchengine.util.addresses import parse_address
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
@@ -259,14 +260,14 @@ class FixGateway:
         )
 
     async def _serve(self, log: SessionLog, all_reports: SharedReports) -> None:
-        host, _, port = self._config.address.rpartition(":")
+        host, port = parse_address(self._config.address)
         async with self._tasks as tasks:
             working = [tasks.create_task(log.run())]
             await log.require_level(has_schedules=any(each.schedule for each in self._config.sessions.values()))
             working += [tasks.create_task(all_reports.run()), tasks.create_task(self._tick())]
             # Not earlier: a client that cannot connect tries its next gateway.
             try:
-                server = await asyncio.get_running_loop().create_server(self._make_link, host.strip("[]"), int(port))
+                server = await asyncio.get_running_loop().create_server(self._make_link, host, port)
             except OSError as error:
                 raise RefusedError(bind_failure("--listen", self._config.address)) from error
             where = {"clients": ", ".join(self.clients), "address": self._config.address}

@@ -26,6 +26,7 @@ from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.expiry import end_in_pem
 from matchengine.replication.config import check_address
 from matchengine.util import system
+from matchengine.util.addresses import parse_address
 from matchengine.util.bind_errors import bind_failure
 from matchengine.util.work_in_flight import wait_until_done
 
@@ -42,10 +43,10 @@ _MAX_UNSENT_BYTES: Final = 512 * 1024
 def listen(address: str) -> socket.socket:
     """A socket at ``address`` (host:port), where clients wait until it is served; RefusedError if it cannot be used."""
     check_address("listen", address)
-    host, _, port = address.rpartition(":")
-    family = socket.AF_INET6 if host.startswith("[") else socket.AF_INET
+    host, port = parse_address(address)
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        listening = socket.create_server((host.strip("[]"), int(port)), family=family)
+        listening = socket.create_server((host, port), family=family)
     except OSError as error:
         raise RefusedError(bind_failure("--listen", address)) from error
     # Accepted connections inherit both.

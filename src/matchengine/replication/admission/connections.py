@@ -18,6 +18,7 @@ from typing import Final
 from matchengine.replication.admission.memory_limit import MemoryLimit, OpenConnection
 from matchengine.replication.admission.sockets import AcceptedSocket, AcceptedSockets
 from matchengine.util import system
+from matchengine.util.addresses import parse_address
 
 logger = logging.getLogger(__name__)
 
@@ -68,10 +69,9 @@ class PortLimits:
 
         For a Unix socket only memory is checked, because another process holds the clients' connections.
         """
-        port = address.rpartition(":")[2]
-        if not port.isdigit():
+        if address.startswith("unix:"):
             await _poll(self.memory.check, self.memory.POLL_S)
-        with AcceptedSockets(int(port)) as sockets:
+        with AcceptedSockets(parse_address(address).port) as sockets:
             self.memory.ports.append(partial(self.of_clients, sockets))
             await asyncio.gather(
                 _poll(self.memory.check, self.memory.POLL_S), _poll(partial(self.check_count, sockets), _POLL_S)

@@ -10,6 +10,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.replication.auth.certificate_faults import NOT_FOR_SERVERS, WRONG_PURPOSE, key_fault, name_fault
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, read_credentials
 from matchengine.replication.auth.identity import ANY_NODE, Identity, parse_identity
+from matchengine.util.addresses import parse_address
 
 _TIMEOUT_S: Final = 5.0
 #: The same for a client that has waited long enough.
@@ -90,8 +91,7 @@ def _shake_hands(plain: socket.socket, address: str, directory: Path, host: str 
 
 
 def _connect(address: str, timeout_s: float) -> socket.socket:
-    host, _, port = address.rpartition(":")
-    return socket.create_connection((host.strip("[]"), int(port)), timeout_s)
+    return socket.create_connection(parse_address(address), timeout_s)
 
 
 def _context(directory: Path) -> ssl.SSLContext:

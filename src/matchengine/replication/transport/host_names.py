@@ -12,6 +12,8 @@ import time
 from functools import cache
 from typing import Final
 
+from matchengine.util.addresses import parse_address
+
 #: The name server counts as unreachable when a lookup has had no response for this long.
 _SILENCE_S: Final = 1.0
 
@@ -47,7 +49,7 @@ class HostName:
             self._thread.start()
 
     def _ask(self) -> None:
-        host, _, port = self._address.rpartition(":")
+        host, port = parse_address(self._address)
         try:
             found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
@@ -63,10 +65,13 @@ class HostName:
 
 @cache
 def host_name_of(address: str) -> HostName | None:
-    """The shared :class:`HostName` for ``host:port``; None for an IP address or a Unix socket."""
-    host, _, port = address.rpartition(":")
+    """The shared :class:`HostName` for ``host:port``; None for an IP address, a Unix socket or another target."""
     try:
-        ipaddress.ip_address(host.strip("[]"))
+        host = parse_address(address).host
     except ValueError:
-        return HostName(address) if port.isdigit() else None
+        return None
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return HostName(address)
     return None

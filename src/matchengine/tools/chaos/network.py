@@ -15,6 +15,7 @@ import msgspec
 
 from matchengine.errors import ClusterError
 from matchengine.tools.chaos.relay import SINK, Relay
+from matchengine.util.addresses import parse_address
 from matchengine.util.locks import Lock
 
 HUB: Final = "mech-hub"
@@ -195,14 +196,14 @@ def inside(host: NetworkHost, command: Sequence[str]) -> list[str]:
     return ["ip", "netns", "exec", host.name, *command]
 
 
-def _connections(host: NetworkHost, peer: NetworkHost) -> list[tuple[str, str]]:
+def _connections(host: NetworkHost, peer: NetworkHost) -> list[tuple[int, int]]:
     """The ports of the host and of its peer, for each connection of TCP between them."""
     listed = _run(*inside(host, ["ss", "--no-header", "--tcp", "--numeric", "state", "established", "dst", peer.ip]))
     ends = (line.split()[-2:] for line in listed.splitlines())
-    return [(own.rpartition(":")[2], other.rpartition(":")[2]) for own, other in ends]
+    return [(parse_address(own).port, parse_address(other).port) for own, other in ends]
 
 
-def _divert(source: NetworkHost, source_port: str, target: NetworkHost, target_port: str) -> None:
+def _divert(source: NetworkHost, source_port: int, target: NetworkHost, target_port: int) -> None:
     """Lead one direction of a connection to the sink."""
     selector = f"to {target.ip} ipproto tcp sport {source_port} dport {target_port}"
     _batch(source.name, [f"rule add {selector} lookup {_SINK_TABLE}"])

@@ -13,6 +13,7 @@ from matchengine.replication.client.commands.session import ClientSession
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.ingress.order_frames import ReportsFrame
+from matchengine.util.addresses import parse_address
 from matchengine.util.work_in_flight import abandon
 from matchengine.v1.exchange_pb2 import SubmitResponse
 
@@ -70,12 +71,12 @@ class OrderEntryStream(asyncio.Protocol):
                     CallFailure(f"{self._leader} leads and has no port for binary order entry", may_retry=False)
                 )
                 return
-            host, _, port = address.rpartition(":")
+            host, port = parse_address(address)
             async with asyncio.timeout(timeout_s):
                 context = calls.channels.tls_context()
                 name = None if context is None else ANY_NODE
                 connecting = asyncio.get_running_loop().create_connection(
-                    lambda: self, host.strip("[]"), int(port), ssl=context, server_hostname=name
+                    lambda: self, host, port, ssl=context, server_hostname=name
                 )
                 await calls.while_leading(leader, connecting)
             # Without commands in flight, nothing else would notice a node that accepts connections and hangs.

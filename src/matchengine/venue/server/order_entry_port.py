@@ -18,6 +18,7 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.ingress.order_connection import ConnectionWatchdog, OrderConnection
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.util import system
+from matchengine.util.addresses import parse_address
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.server.batches import OrderRate
 from matchengine.venue.server.binary_order_entry import BinaryOrderEntry
@@ -59,11 +60,11 @@ class OrderEntryPort:
 
     async def start(self) -> None:
         """See :class:`matchengine.replication.host.host.Endpoint`."""
-        host, _, port = self._address.rpartition(":")
+        host, port = parse_address(self._address)
         loop = asyncio.get_running_loop()
         try:
             self._server = await loop.create_server(
-                self._handshakes or (lambda: _Client(self)), host.strip("[]"), int(port), backlog=_BACKLOG
+                self._handshakes or (lambda: _Client(self)), host, port, backlog=_BACKLOG
             )
         except OSError as error:
             raise OSError(await asyncio.to_thread(bind_failure, "order_entry", self._address)) from error

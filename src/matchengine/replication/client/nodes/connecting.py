@@ -30,6 +30,7 @@ from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
 from matchengine.replication.transport.grpc_threads import require_grpc_threads
+from matchengine.util.addresses import Address, parse_address
 from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1.cluster_pb2 import StatusResponse
 
@@ -260,13 +261,12 @@ def leader_options(service: str) -> tuple[tuple[str, int | str], ...]:
 
 def _resolve(address: str) -> dict[int, str]:
     """The first resolved address of ``host:port`` for each address family."""
-    host, _, port = address.rpartition(":")
+    host, port = parse_address(address)
     try:
-        found = socket.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM)
+        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except (OSError, ValueError) as error:
         raise ValueError(f"target: {address!r} cannot be resolved: {error}") from None
     places: dict[int, str] = {}
     for family, _, _, _, place in found:
-        text = f"[{place[0]}]" if family == socket.AF_INET6 else str(place[0])
-        places.setdefault(int(family), f"{text}:{port}")
+        places.setdefault(int(family), str(Address(str(place[0]), port)))
     return places
