@@ -17,7 +17,15 @@ from matchengine.replication.ingress.slices import slices
 from matchengine.replication.server.machine import SERVICE as MACHINE
 from matchengine.replication.server.machine import MachineService
 from matchengine.replication.server.sessions import add_sessions
-from matchengine.replication.sessions import ENVELOPE, EnvelopeKind, SessionLimits, SessionMachine, decode_answer
+from matchengine.replication.sessions import (
+    ENVELOPE,
+    EnvelopeKind,
+    SessionLimits,
+    SessionMachine,
+    decode_answer,
+    raise_levels_envelope,
+)
+from matchengine.replication.sessions.grouped import decode_commands
 from matchengine.service import exchange_services, serve
 from matchengine.v1.machine_pb2_grpc import add_MachineServicer_to_server
 from matchengine.venue.exchange_machine import ExchangeStateMachine
@@ -25,6 +33,7 @@ from memory_backend import MemoryBackend, MemoryLog
 
 DEFAULT_LIMITS = SessionLimits()
 SLICE_BYTES = 5
+IDENTITY = 0xC1
 
 
 class Recorder:
@@ -65,7 +74,7 @@ class MemoryCluster:
         self.nodes = []
         self.fault = lambda node, sequence: ""
         self.mislabels = lambda sequence: False
-        self.knows_slices = False
+        self.knows_slices = True
         self.cut = lambda node, position: False
         self.sent = []
         self.takes_further = lambda node: True
@@ -78,6 +87,7 @@ class MemoryCluster:
         return add_sessions, node.add_machine
 
     async def start(self, size):
+        self.apply(raise_levels_envelope(self.machine.newest_levels, IDENTITY))
         self.nodes = [ClusterNode(self, f"n{number}", at) for number, at in enumerate(free_addresses(size))]
         await asyncio.gather(*(node.start() for node in self.nodes))
         self.leader = self.nodes[0]
@@ -111,6 +121,13 @@ class ExchangeCluster(MemoryCluster):
         return (exchange_services,)
 
 
+def sequences_in(entry):
+    _, kind, _, _, sequence, _ = ENVELOPE.unpack_from(entry)
+    if kind == EnvelopeKind.COMMANDS:
+        return [command.sequence for command in decode_commands(entry)]
+    return [sequence] if kind in (EnvelopeKind.COMMAND, EnvelopeKind.COMPRESSED_COMMAND) else []
+
+
 class ClusterNode(RaftNode):
     def __init__(self, cluster, name, address):
         self.cluster = cluster
@@ -120,10 +137,11 @@ class ClusterNode(RaftNode):
         self.engine.execute = self._execute
 
     def _execute(self, data):
-        _, kind, _, session_id, sequence, _ = ENVELOPE.unpack_from(data)
+        _, kind, _, session_id, _, _ = ENVELOPE.unpack_from(data)
         if kind == EnvelopeKind.KEEP_ALIVE:
             self.cluster.keep_alives.put_nowait(session_id)
-        fault = self.cluster.fault(self, sequence) if kind == EnvelopeKind.COMMAND else ""
+        faults = (self.cluster.fault(self, sequence) for sequence in sequences_in(data))
+        fault = next(filter(None, faults), "")
         if fault == "refuse":
             raise NotLeaderError
         outcome = self.cluster.log.apply(data)

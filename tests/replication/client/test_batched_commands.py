@@ -5,11 +5,9 @@ import asyncio
 import pytest
 
 from async_waiting import until
-from matchengine import Client, Levels
+from matchengine import Client
 from matchengine.errors import NotSentError, SessionRefusedError, StoppedError
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.host import group
-from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.replication.sessions.costs import CommandCost
 
 COMMANDS = [b"%d" % number for number in range(200)]
@@ -20,8 +18,6 @@ SLOW = CommandCost(execute_s=0.002, window=64)
 async def cluster(memory_cluster, monkeypatch):
     monkeypatch.setattr(group, "perf_counter", lambda: 0.0)  # commands take no time
     async with memory_cluster(2) as cluster:
-        cluster.knows_slices = True
-        cluster.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
         yield cluster
 
 

@@ -20,6 +20,7 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.commands import failover
 from matchengine.replication.client.commands.command_queue import CommandQueue
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.nodes import grpc_calls as calls
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import parse_addresses
@@ -84,10 +85,11 @@ async def test_an_unexpected_exception_ends_the_session_for_all_callers(memory_c
         raise OverflowError("too wide")
 
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = step == "size"
         monkeypatch.setattr(client.session.wire, step, fail)
-        futures = [await client.submit(command) for command in (b"first", b"second")]
-        for waiting in (*futures, client.apply(b"later")):
+        # Only an answer in several slices has a size, and only one in a single slice is taken as it is.
+        first, second, later = (b"first", b"second", b"later") if step == "size" else (b"1", b"2", b"3")
+        futures = [await client.submit(command) for command in (first, second)]
+        for waiting in (*futures, client.apply(later)):
             with pytest.raises(UnknownOutcomeError, match=r"OverflowError\('too wide'\); its session has ended"):
                 await waiting
 
@@ -225,6 +227,7 @@ async def test_an_opening_that_failed_at_the_last_moment_is_made_good_and_kept_a
                 pass
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_call_alone_that_cannot_be_made_ends_the_session(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
 
@@ -292,6 +295,14 @@ async def test_closing_fails_what_is_in_flight_and_ends_the_session(memory_clust
             await client.submit(b"y")
 
 
+@pytest.fixture
+def plain_streams(monkeypatch):
+    """Only the exchange's client makes unary calls in its session, and its stream has one command in each request."""
+    monkeypatch.setattr(
+        "matchengine.replication.client.client.BatchingStream", lambda _window, *others: GrpcStream(*others)
+    )
+
+
 def call_alone(client, send, on_queued=lambda _: None):
     """The stream of a machine carries no calls."""
     return client.session.call(SimpleNamespace(send=send, stand_in=None), on_queued)
@@ -305,6 +316,7 @@ def alone(command):
     return call
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memory_cluster):
     async with memory_cluster(2) as cluster, Client(addresses(cluster), window=4) as client:
         broken = set()
@@ -326,6 +338,7 @@ async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memor
         assert broken == {11, 12}
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_two_commands_alone_at_once_are_sent_one_after_the_other(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster), window=4) as client:
         futures = [await client.submit(command) for command in numbered(3)]
@@ -334,6 +347,7 @@ async def test_two_commands_alone_at_once_are_sent_one_after_the_other(memory_cl
         assert cluster.recorder.commands == numbered(5)
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_that_is_refused_leaves_no_gap(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         with pytest.raises(RefusedError, match="not to my taste"):
@@ -341,6 +355,7 @@ async def test_a_command_alone_that_is_refused_leaves_no_gap(memory_cluster):
         assert await client.apply(b"good") == b"did good"
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_the_commands_behind_two_refused_calls_move_up(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         calls = [call_alone(client, alone(command)) for command in (b"bad", b"0", b"bad", b"1")]
@@ -350,6 +365,7 @@ async def test_the_commands_behind_two_refused_calls_move_up(memory_cluster):
         assert cluster.recorder.commands == numbered(3)
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memory_cluster):
     """The second command would be told the first one's answer and never be executed."""
 
@@ -373,6 +389,7 @@ async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memo
         assert cluster.recorder.commands == [b"first", b"second"]
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
 
@@ -391,6 +408,7 @@ async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_c
         assert cluster.recorder.commands == [b"y"]
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_replaced(memory_cluster, monkeypatch):
     monkeypatch.setattr(calls, "ATTEMPT_S", 0.01)
     monkeypatch.setattr("matchengine.replication.client.nodes.status_polls.MAX_PAUSE_S", 0.01)
@@ -415,6 +433,7 @@ async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_r
         assert cluster.recorder.commands == [b"x"]
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those_behind_it(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         attempts = []
@@ -432,6 +451,7 @@ async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those
         assert cluster.recorder.commands == [b"x", b"y"]
 
 
+@pytest.mark.usefixtures("plain_streams")
 async def test_a_command_alone_that_is_given_up_is_completed_by_the_next_leader(memory_cluster):
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
 
@@ -535,7 +555,6 @@ LONG = b"a command whose answer has many slices"
 
 async def test_an_answer_in_slices_is_put_together(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = True
         assert await send_all(client, [LONG, b"x", LONG]) == [b"did " + LONG, b"did x", b"did " + LONG]
         assert len(cluster.sent) == 9 + 1 + 9
 
@@ -544,7 +563,6 @@ async def test_an_answer_in_slices_is_put_together(memory_cluster):
 async def test_a_broken_answer_goes_on_where_it_stopped_whoever_leads(memory_cluster, knows_slices):
     """Also at a node from before slices, which sends everything again."""
     async with memory_cluster(3) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = True
         first, second, _ = cluster.nodes
 
         def cut(node, position):
@@ -574,7 +592,6 @@ async def test_slices_are_there_as_they_come(memory_cluster, knows_slices):
 
 async def test_slices_that_nobody_wants_any_more_do_no_harm(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = True
         parts = client.slices(LONG)
         assert await anext(parts) == b"did a"
         await parts.aclose()
@@ -620,7 +637,6 @@ async def test_the_time_allowed_is_for_each_slice(monkeypatch, how):
 
 async def test_a_session_that_ends_in_the_middle_of_slices_says_so(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = True
 
         def cut(node, position):
             if position == 20:

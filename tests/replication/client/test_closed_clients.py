@@ -10,7 +10,6 @@ from matchengine.client import Client
 from matchengine.errors import NoLeaderError, RefusedError, StoppedError, UnknownOutcomeError
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.cluster_check import learn_cluster
-from matchengine.replication.sessions import raise_levels_envelope
 from open_connections import connections_to, keep_apart, leaving_no_connection
 from waiting import TIMEOUT_S
 
@@ -20,7 +19,6 @@ async def cluster(memory_cluster):
     async with memory_cluster(2) as cluster:
         keep_apart(cluster)
         cluster.addresses = [node.address for node in cluster.nodes]
-        cluster.apply(raise_levels_envelope(cluster.machine.newest_levels))
         yield cluster
 
 

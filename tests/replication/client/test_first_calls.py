@@ -204,9 +204,8 @@ async def test_a_query_needs_no_session(memory_cluster):
 
 async def test_the_first_order_with_a_window_waits_for_the_leaders_clock(exchange_cluster):
     async with exchange_cluster(1) as cluster, closing(ExchangeClient(address(cluster), recv_window_s=9)) as client:
-        for _ in range(2):  # this cluster's level has no deadlines
-            with pytest.raises(RefusedError, match="recv_window_s: this needs feature level"):
-                await client.cancel(1)
+        assert (await client.cancel(1))[0].exec_type == "9"
+        assert client._wire.leader_clock.is_known
 
 
 async def test_a_close_ends_the_first_calls_and_is_final():

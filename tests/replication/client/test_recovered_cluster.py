@@ -22,14 +22,11 @@ from matchengine.errors import StorageError
 from matchengine.replication.client.commands.command_queue import ending_of, rolled_back
 from matchengine.replication.client.nodes import cluster_check
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.contracts.levels import SUCCESSION, Levels
 from matchengine.replication.host import host
 from matchengine.replication.raft.proposals import ChangeKind
 from matchengine.replication.sessions import SessionStatus
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.v1.cluster_pb2 import StatusResponse
-
-LEVELS = [None, Levels(SUCCESSION - 1, 13)]
 
 
 @pytest.fixture(autouse=True)
@@ -37,8 +34,8 @@ def no_farewell(monkeypatch):
     monkeypatch.setattr(host, "_FAREWELL_S", 0)
 
 
-async def found(nodes, level=None):
-    node = await nodes.led(feature_level=level, **of_exchange())
+async def found(nodes):
+    node = await nodes.led(**of_exchange())
     async with ExchangeClient(node.config.address) as client:
         await client.add_instrument("ACME", "1", "1")
     return node
@@ -81,9 +78,8 @@ async def buy(client, number):
 
 @pytest.mark.ci
 @on_each_backend
-@pytest.mark.parametrize("level", LEVELS, ids=str)
-async def test_whoever_has_lost_nothing_goes_on(nodes, level):
-    node = await found(nodes, level)
+async def test_whoever_has_lost_nothing_goes_on(nodes):
+    node = await found(nodes)
     old, at = node.cluster_id, node.config.address
     async with ExchangeClient(at) as client, ExchangeReader(at) as reader, ExchangeReader(at) as subscriber:
         await buy(client, 1)
@@ -99,16 +95,15 @@ async def test_whoever_has_lost_nothing_goes_on(nodes, level):
         assert client.session.session_id == session_id
         assert reader.cluster.id == subscriber.cluster.id == node.cluster_id
         await reports.aclose()
-    assert (node.cluster_id == old) is (level is not None)
+    assert node.cluster_id != old
     async with ExchangeReader(at, cluster=ClusterIdentity(old)) as two_recoveries_late:
         assert len((await two_recoveries_late.depth("ACME")).bids) == 3
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("level", [*LEVELS, Levels(1, 1)], ids=str)
 @pytest.mark.parametrize("is_session_lost", [False, True], ids=["last order", "whole session"])
-async def test_whoever_has_lost_an_order_is_told_once(nodes, level, is_session_lost):
-    node = await found(nodes, level)
+async def test_whoever_has_lost_an_order_is_told_once(nodes, is_session_lost):
+    node = await found(nodes)
     async with ExchangeClient(node.config.address) as older:
         await buy(older, 1)
         node = await keep_copy(nodes, node)

@@ -16,7 +16,6 @@ from matchengine.gateways.probes import serving_probes
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.nodes import batching_channel
 from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE, is_too_old
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
 from matchengine.v1 import cluster_pb2 as pb
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
@@ -123,10 +122,9 @@ async def test_an_old_node_of_another_cluster_is_called_a_stranger():
             await reader.depth("ACME")
 
 
-@pytest.mark.parametrize("level", [None, Levels(3, 6)])
-async def test_an_old_follower_is_passed_over_at_any_level(nodes, monkeypatch, level):
+async def test_an_old_follower_is_passed_over(nodes, monkeypatch):
     monkeypatch.setattr(host, "_FAREWELL_S", 0)
-    leader = await nodes.led(**of_exchange(), feature_level=level)
+    leader = await nodes.led(**of_exchange())
     async with old_node(leader) as old, ExchangeClient(old) as client:
         await client.add_instrument("ACME", "1", "1")
         await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)

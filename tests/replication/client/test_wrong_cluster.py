@@ -4,7 +4,6 @@ import contextlib
 import logging
 from unittest.mock import AsyncMock
 
-import msgspec
 import pytest
 from backend_nodes import of_exchange
 
@@ -14,11 +13,10 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.client.nodes import cluster_check, waiting
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
 from matchengine.replication.raft.types import Server
 from matchengine.replication.transport.cluster_calls import OtherClusters
-from matchengine.v1.cluster_pb2 import StatusResponse
+from matchengine.v1.cluster_pb2 import SERVER_ROLE_LEADER, StatusResponse
 
 
 @pytest.fixture
@@ -26,8 +24,8 @@ def found(nodes, monkeypatch):
     """``await found()`` is the only node of a new exchange with ACME."""
     monkeypatch.setattr(host, "_FAREWELL_S", 0)
 
-    async def start(address=None, **settings):
-        node = await nodes.led(f"n{len(nodes.running)}", address=address, **of_exchange(), **settings)
+    async def start(address=None):
+        node = await nodes.led(f"n{len(nodes.running)}", address=address, **of_exchange())
         async with ExchangeClient(node.config.address) as client:
             await client.add_instrument("ACME", "1", "1")
         return node
@@ -40,9 +38,8 @@ async def bids(node):
         return [level.price for level in (await reader.depth("ACME")).bids]
 
 
-@pytest.mark.parametrize("level", [None, Levels(3, 6)])
 @pytest.mark.ci
-async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found, level):
+async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found):
     old = await found()
     at = old.config.address
     async with ExchangeClient(at) as client, ExchangeReader(at) as reader, ExchangeReader(at) as follower:
@@ -51,7 +48,7 @@ async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found, le
         reports = follower.reports(after=0)
         await anext(reports)
         await old.stop()
-        new = await found(at, feature_level=level)
+        new = await found(at)
         for call in (client.new_order("ACME", BUY, "1", "11", cl_ord_id=2), reader.depth("ACME"), anext(reports)):
             with pytest.raises(WrongClusterError, match=f"{at} answers for .*, not for cluster") as raised:
                 await call
@@ -128,51 +125,24 @@ async def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(f
         await ExchangeClient(second.config.address, cluster=cluster).__aenter__()
 
 
-@pytest.mark.parametrize("what", ["read", "feed"])
-async def test_a_reader_learns_the_identity_that_an_upgrade_gives(found, monkeypatch, what):
-    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
-    node, cluster = await found(feature_level=Levels(3, 6)), ClusterIdentity()
-    at = node.config.address
-    async with (
-        ExchangeClient(at) as client,
-        ExchangeReader(at, cluster=cluster) as reader,
-        contextlib.aclosing(reader.reports(after=0)) as reports,
-    ):
-        for number in (1, 2):
-            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=number)
-            await (reader.depth("ACME") if what == "read" else anext(reports))
-            assert (cluster.id, cluster.has_answered) == (node.cluster_id, True)
-            await node.feature_levels.upgrade(None)
-    assert cluster.id
-
-
-async def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_with(found, monkeypatch):
-    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
-    monkeypatch.setattr(cluster_check, "_OTHERS_S", 60)
-    own, other, cluster = await found(feature_level=Levels(3, 6)), await found(), ClusterIdentity()
-    status = own.status
-
-    async def with_an_entry_in_flight():
-        now = await status()
-        return msgspec.structs.replace(now, last_index=now.last_index + 1)
-
-    own.status = with_an_entry_in_flight
-    both = [own.config.address, other.config.address]
-    async with ExchangeClient(own.config.address, cluster=cluster) as client:
-        for addresses in (both, both[::-1]):
-            for kept in (ClusterIdentity(), cluster):
-                async with ExchangeReader(addresses, cluster=kept) as reader:
-                    await reader.depth("ACME")
-                assert kept.id == ""
-        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
-    assert (await bids(own), await bids(other)) == (["10"], [])
+async def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_with(monkeypatch):
+    statuses = {
+        "own": StatusResponse(server_role=SERVER_ROLE_LEADER, last_index=8, applied_index=7),
+        "other": StatusResponse(server_role=SERVER_ROLE_LEADER, cluster_id="b" * 16),
+    }
+    monkeypatch.setattr(Channels, "try_status", AsyncMock(side_effect=lambda address, *_: statuses[address]))
+    kept = ClusterIdentity()
+    for addresses in (["own", "other"], ["other", "own"]):
+        for cluster in (ClusterIdentity(), kept):
+            await cluster_check.learn_cluster(addresses, Channels(cluster=cluster))
+            assert (cluster.id, cluster.has_answered) == ("", True)
 
 
 async def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_calls(found, monkeypatch):
-    monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 3600)
-    node = await found(feature_level=Levels(3, 6))
+    node = await found()
     async with ExchangeReader(node.config.address) as reader:
         await reader.depth("ACME")
+        reader.cluster.id = ""
         monkeypatch.setattr(Channels, "try_status", try_status := AsyncMock(return_value=None))
         with pytest.raises(RefusedError):
             await reader.depth("NONE")
@@ -180,7 +150,7 @@ async def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_cal
 
 
 async def test_an_upgrade_does_not_take_a_namesake_in_another_cluster_for_a_member(found):
-    own, other = await found(feature_level=Levels(3, 6)), await found()
+    own, other = await found(), await found()
     member = await own.feature_levels._ask_member(Server(id=other.config.id, address=other.config.address))
     assert member.newest is None
 
