@@ -317,7 +317,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The exchange has used {{ $value | humanizePercentage }} of the {{ $labels.resource }} that it can ever have"
-          action: Raise the feature level if that allows more, or plan a further cluster (docs/reference/limits.md).
+          action: Plan a further cluster (docs/reference/limits.md).
+
+      - alert: MatchengineOldFeatureLevel
+        # A rolling upgrade is below the newest level until its last node has restarted.
+        expr: max by (job) (matchengine_feature_level_behind) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is held below its newest feature level, so it lacks that level's corrections"
+          action: "`matchengine cluster status` names the node that has feature_level or an older version. Remove the setting, or upgrade the node."
 
       - alert: MatchengineFilesFull
         expr: process_open_fds{job=~"matchengine.*"} / process_max_fds > 0.8

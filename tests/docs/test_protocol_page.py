@@ -55,7 +55,6 @@ class Exchange:
         self.written = b""
         self.commands = GroupedCommands(
             propose=lambda data, done: done(self.apply(data)),
-            level=lambda: self.machine.levels.library,
             scheduler=ManualScheduler(lambda send: send()),
         )
         self.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))

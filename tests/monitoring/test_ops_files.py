@@ -219,6 +219,11 @@ CASES = {
         three("sessions", "40x40") | three("sessions_limit", "4096x40"),
     ),
     "LifetimeLimit": (lifetime_use(assets=80, busts=0), lifetime_use(assets=79, busts=79)),
+    # The second has finished its rolling upgrade.
+    "OldFeatureLevel": (
+        three("feature_level_behind", "1x80", "1x80"),
+        three("feature_level_behind", "0x80", "1x40 0x40"),
+    ),
     "FilesFull": (
         {'process_open_fds{instance="a"}': "900x40", 'process_max_fds{instance="a"}': "1024x40"},
         {'process_open_fds{instance="a"}': "90x40", 'process_max_fds{instance="a"}': "1024x40"},
@@ -241,7 +246,7 @@ def rule_test(alert, series, *, fires):
     ]
     asked = f'count(ALERTS{{alertname="Matchengine{alert}",alertstate="firing"}}) > bool 0'
     expected = [{"labels": "{}", "value": 1}] if fires else []
-    when = "20m" if alert in ("Failures", "JournalIncomplete") else "10m"
+    when = "20m" if alert in ("Failures", "JournalIncomplete", "OldFeatureLevel") else "10m"
     return {
         "interval": "15s",
         "name": f"{alert} {fires}",

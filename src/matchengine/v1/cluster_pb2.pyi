@@ -107,7 +107,7 @@ class StatusRequest(_message.Message):
     def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ..., applied_outline: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers", "awaited_voters", "applied_outline", "log_fault", "predecessors")
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers", "awaited_voters", "applied_outline", "log_fault", "predecessors", "held_levels")
     class RoundTripsMsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -160,6 +160,7 @@ class StatusResponse(_message.Message):
     APPLIED_OUTLINE_FIELD_NUMBER: _ClassVar[int]
     LOG_FAULT_FIELD_NUMBER: _ClassVar[int]
     PREDECESSORS_FIELD_NUMBER: _ClassVar[int]
+    HELD_LEVELS_FIELD_NUMBER: _ClassVar[int]
     id: str
     address: str
     role: str
@@ -198,7 +199,8 @@ class StatusResponse(_message.Message):
     applied_outline: _containers.RepeatedCompositeFieldContainer[AppliedEntry]
     log_fault: str
     predecessors: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ..., awaited_voters: _Optional[_Iterable[str]] = ..., applied_outline: _Optional[_Iterable[_Union[AppliedEntry, _Mapping]]] = ..., log_fault: _Optional[str] = ..., predecessors: _Optional[_Iterable[str]] = ...) -> None: ...
+    held_levels: FeatureLevels
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ..., awaited_voters: _Optional[_Iterable[str]] = ..., applied_outline: _Optional[_Iterable[_Union[AppliedEntry, _Mapping]]] = ..., log_fault: _Optional[str] = ..., predecessors: _Optional[_Iterable[str]] = ..., held_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ...) -> None: ...
 
 class AppliedEntry(_message.Message):
     __slots__ = ("term", "index", "stamp")
@@ -294,13 +296,3 @@ class MemberLevels(_message.Message):
     address: str
     newest: FeatureLevels
     def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., newest: _Optional[_Union[FeatureLevels, _Mapping]] = ...) -> None: ...
-
-class HoldRequest(_message.Message):
-    __slots__ = ("term",)
-    TERM_FIELD_NUMBER: _ClassVar[int]
-    term: int
-    def __init__(self, term: _Optional[int] = ...) -> None: ...
-
-class HoldResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...

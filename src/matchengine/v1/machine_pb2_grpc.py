@@ -75,7 +75,7 @@ class SessionsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Close(self, request, context):
-        """A client closes its own session by id. An operator closes any session by number or name, from library level 1 on.
+        """A client closes its own session by id. An operator closes any session by number or name.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -340,8 +340,7 @@ class MachineServicer:
     def ApplyStream(self, request_iterator, context):
         """Many commands may be in flight; answers arrive in the order of the requests.
 
-        With slices, an answer may have any size. Without slices, and on nodes of older versions, it is a single response
-        of up to 1 GiB.
+        With slices, an answer may have any size. Without slices, it is a single response of up to 1 GiB.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -55,7 +55,6 @@ FUNDER = {
 NODE_ONLY = (
     "/RaftTransport/",
     "/matchengine.v1.Peer/",
-    "/matchengine.v1.Quiescence/",
     "/matchengine.v1.Machine/Forward",
 )
 #: HashiCorp's process serves these itself, so there they are not hollow.

@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from manual_scheduler import ManualScheduler
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.ingress.grouped_commands import GROUP_LIMITS, GroupedCommands, GroupLimits
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry
@@ -44,7 +43,7 @@ class Echo:
 class Node:
     """Its entries are committed when the test says so; sessions 1 to 300 are open."""
 
-    def __init__(self, level: int = 2, limits: GroupLimits = GROUP_LIMITS) -> None:
+    def __init__(self, limits: GroupLimits = GROUP_LIMITS) -> None:
         self.machine = SessionMachine(Echo())
         self.index = 0
         self.refusal: MatchEngineError | None = None
@@ -53,16 +52,10 @@ class Node:
         self.proposed: list[bytes] = []
         self.told: dict[tuple[int, int], Outcome | Failure] = {}
         self.at_end_of_turn = []
-        self.grouped_commands = GroupedCommands(
-            self.propose, lambda: self.machine.levels.library, ManualScheduler(self.at_end_of_turn.append), limits
-        )
-        self.apply(raise_levels_envelope(Levels(1, 0)))
+        self.grouped_commands = GroupedCommands(self.propose, ManualScheduler(self.at_end_of_turn.append), limits)
+        self.apply(raise_levels_envelope(self.machine.newest_levels))
         for session in range(1, 301):
             self.apply(open_envelope(f"{session % 2}", session))
-        self.raise_to(level)
-
-    def raise_to(self, level: int) -> None:
-        self.apply(raise_levels_envelope(Levels(level, 0)))
 
     def apply(self, data: bytes) -> Outcome:
         self.index += 1
@@ -172,8 +165,8 @@ def test_large_commands_go_at_once_however_many_are_in_flight():
     assert node.send(2, 1) == node.proposed[-1], "they do not count for small ones"
 
 
-def test_large_commands_are_compressed_from_level_3_on():
-    node = Node(level=3)
+def test_large_commands_are_compressed():
+    node = Node()
     node.send(1, 1, LARGE)
     node.send(2, 1, LARGE[1:])
     assert [data[1] for data in node.proposed] == [EnvelopeKind.COMPRESSED_COMMAND, EnvelopeKind.COMMAND]
@@ -250,28 +243,6 @@ def test_the_number_of_commands_without_an_outcome_is_bounded():
     node.commit()
     node.send(6, 2)
     assert (6, 2) not in node.told
-
-
-# --- levels ---------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("level", [0, 1])
-def test_below_level_2_every_command_has_an_entry_of_its_own(level):
-    node = Node(level)
-    assert [node.send(session, 1) for session in range(1, 20)] == node.proposed
-
-
-def test_when_the_level_is_raised_the_entries_before_do_not_count():
-    node = Node(1)
-    for session in (1, 2, 3):
-        node.send(session, 1)
-    node.raise_to(2)
-    for session in (1, 3, 4):
-        node.send(session, 2)
-    assert len(node.proposed) == 4
-    for _ in range(4):
-        node.commit()
-    assert node.proposed[4:] == [grouped((3, 2), (4, 2))]
 
 
 # --- failures -------------------------------------------------------------------------------

@@ -25,7 +25,7 @@ class Node:
         self.is_leader = is_leader
         self.machine_is_readable = machine_is_readable
         self.proposed = []
-        self.commands = GroupedCommands(self.propose, lambda: 0, ManualScheduler(lambda send: send()))
+        self.commands = GroupedCommands(self.propose, ManualScheduler(lambda send: send()))
 
     def propose(self, data, done):
         self.proposed.append(data)

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import pytest
 
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
@@ -38,12 +37,11 @@ class Echo:
 class Node:
     """Its log is applied at once; its clock is set by the test."""
 
-    def __init__(self, level: int) -> None:
+    def __init__(self) -> None:
         self.machine = SessionMachine(Echo(), SessionLimits(answer_bytes=1000, answer_bytes_per_session=500))
         self.now_ns = 1000 * SECOND
         self.index = 0
-        if level:
-            self.put(raise_levels_envelope(Levels(level, 0)))
+        self.put(raise_levels_envelope(self.machine.newest_levels))
         self.expiry = SessionExpiry(self.machine, IDLE_NS)
 
     def put(self, data: bytes, at: int = 0) -> int:
@@ -61,12 +59,12 @@ class Node:
     def stands_still(self, time_ns: int) -> bytes | None:
         """The same if it does not look meanwhile."""
         self.now_ns += time_ns
-        return self.expiry.expire(self.now_ns, wall_ns=IDLE_NS + 2)
+        return self.expiry.expire(self.now_ns)
 
 
 @pytest.fixture
 def node() -> Node:
-    return Node(level=1)
+    return Node()
 
 
 def test_a_session_without_entries_expires_by_the_leaders_own_clock(node):
@@ -100,18 +98,6 @@ def test_a_process_that_stood_still_ends_no_session(node):
     assert node.stands_still(10 * IDLE_NS) is None
     assert node.expiry.idle_times_ns(node.now_ns)[7] < IDLE_NS
     assert node.passes(IDLE_NS) is not None
-
-
-def test_at_level_0_stamps_decide():
-    node = Node(level=0)
-    node.put(open_envelope("busy"), at=2)
-    assert node.passes(10 * IDLE_NS) is None
-    node = Node(level=0)
-    node.put(open_envelope("idle"), at=1)
-    envelope = node.passes(0)
-    assert envelope is not None
-    assert node.put(envelope, at=10**18) == 1
-    assert len(node.machine) == 0
 
 
 def test_idle_times_are_as_new_as_the_question(node):

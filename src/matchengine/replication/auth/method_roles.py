@@ -82,7 +82,6 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
     "matchengine.v1.Cluster": {_VIEWER: "Status", _ADMIN: "Upgrade Backup Trace"},
     "matchengine.v1.Peer": {_NODE: "ReadIndex ReadClock SnapshotTurn"},
-    "matchengine.v1.Quiescence": {_NODE: "Hold"},
     "RaftTransport": {
         _NODE: "AppendEntriesPipeline AppendEntries RequestVote TimeoutNow InstallSnapshot RequestPreVote"
     },

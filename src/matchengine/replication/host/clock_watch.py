@@ -188,11 +188,11 @@ class ClockWatch:
         try:
             told = await PeerStub(channel).ReadClock(ReadClockRequest(), timeout=_ASK_S)
         except grpc.aio.AioRpcError as error:
-            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED  # or a plain HashiCorp Raft node
+            is_go_program = error.code() is grpc.StatusCode.UNIMPLEMENTED
             # HashiCorp Raft's process still votes while its node hangs.  A node that has led throughout the timeout
             # still has a majority, so it counts such a voter as present, but without a time.
             hangs = error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and is_urgent and self._node.is_leader
-            if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
+            if is_go_program or (hangs and not is_wrong(self.offset_ns or 0)):
                 answers[server.id] = None
         else:
             # Another node may have taken over the voter's former IP address.

@@ -18,7 +18,6 @@ from google_crc32c import extend
 from matchengine.replication.admission.handlers import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.keeper import keeper_of
-from matchengine.replication.contracts.levels import MAJORITY_STATE
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Entry, Index, Role
@@ -42,8 +41,8 @@ class AnswersCheck:
     """A checksum of all answers in each minute of log time, which reveals replicas that have diverged.
 
     Replicas give equal answers to equal entries.  Log time is part of the state, so a minute begins and ends with the
-    same entries on all replicas.  A minute ends only when a command arrives in a later one.  From library level 7 on,
-    only :attr:`SessionMachine.results` count.  A retried command gets a stored answer, which an earlier version of the
+    same entries on all replicas.  A minute ends only when a command arrives in a later one.  Only
+    :attr:`SessionMachine.results` count.  A retried command gets a stored answer, which an earlier version of the
     program may have computed on one node, and the current version on another.
     """
 
@@ -59,7 +58,6 @@ class AnswersCheck:
         #: The checksums of completed minutes.  Keyed by last index, because a minute can recur after log time is
         #: repaired.
         self._ended: dict[Index, bytes] = {}
-        self._covers_results = False
 
     @property
     def by_index(self) -> dict[Index, bytes]:
@@ -72,13 +70,6 @@ class AnswersCheck:
         self._is_whole = False
         self._current = None
         self._ended = {}
-
-    def cover_only_results(self) -> None:
-        """Forget the checksums from below library level 7, which may legitimately differ between replicas."""
-        if not self._covers_results:
-            self._covers_results = True
-            self._ended = {}
-            self._running = 0
 
     def add(self, index: Index, time_ns: int, answers: Iterable[Answer]) -> None:
         """Add the answers of the entry ``index``, at which the log's time was ``time_ns``."""
@@ -250,11 +241,7 @@ class _MeasuredExecution:
         if chunks is not None:
             self._measurements.apply.add(self._spent_ns)
             machine = self._machine
-            compared: Iterable[Answer] = chunks
-            if machine.levels.library >= MAJORITY_STATE:
-                self._measurements.answers.cover_only_results()
-                compared = machine.results
-            self._measurements.answers.add(self._index, machine.time, compared)
+            self._measurements.answers.add(self._index, machine.time, machine.compared_results)
             machine.results.clear()  # answers may be large, and the next entry may not come soon
         return chunks
 

@@ -1,8 +1,7 @@
 """Compares the classes of a :class:`matchengine.Machine` on this node with those that another node announces.
 
 A node's own record (:mod:`backends.stored_classes`) says nothing about the data of the other nodes.  Decoding their
-data would not reveal that a value has a different meaning there.  Below library level 6, the node would not even notice
-that it lacks some commands.
+data would not reveal that a value has a different meaning there.
 """
 
 from typing import Annotated, NamedTuple
@@ -26,8 +25,8 @@ class _Classes(msgspec.Struct):
 
     commands: Annotated[list[Description], msgspec.Meta(min_length=1)]
     states: list[Description]
-    #: Whether the node is serving with these classes.  Versions up to 0.5.0 serve as soon as they start.
-    is_serving: bool = True
+    #: Whether the node is serving with these classes.
+    is_serving: bool = False
 
     def misfits_of(self, writer: _Classes) -> list[Difference]:
         found = misfits(writer.commands[0], self.commands, "the command")

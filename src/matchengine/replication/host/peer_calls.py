@@ -125,9 +125,9 @@ RUNNING_LOOP: Final = Scheduler(soon, _later, _now_s)
 
 
 def is_from(told: ReadClockResponse, server: Server, cluster_id: str) -> bool:
-    """Whether a response is from ``server`` of this cluster.  Older versions report neither id, and are accepted."""
+    """Whether a response is from ``server`` of this cluster.  A node that is catching up knows no cluster yet."""
     is_of_other_cluster = len({told.cluster_id, cluster_id} - {""}) > 1
-    return told.id in ("", server.id) and not is_of_other_cluster
+    return told.id == server.id and not is_of_other_cluster
 
 
 class LeaderReader:
@@ -227,31 +227,33 @@ class LeaderReader:
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """The id, highest feature levels, cluster and classes that a node reports; empty where it reports nothing."""
+    """The id, highest levels, cluster, classes and hold that a node reports; empty where it reports nothing."""
 
     id: str
     newest: Levels
     cluster_id: str = ""
     classes: bytes = b""
+    hold: Levels | None = None
 
 
 async def ask_levels(channel: grpc.aio.Channel, timeout_s: float) -> Announcement | None:
     """The highest feature levels of the node at the other end of ``channel``; None if it does not answer in time.
 
-    Older programs and HashiCorp Raft report none, which counts as level 0.0.
+    A Go program reports none, which counts as level 0.0.
     """
     try:
         status = await ClusterStub(channel).Status(StatusRequest(classes=True), timeout=timeout_s)
     except grpc.aio.AioRpcError as error:
         return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
-    newest = status.newest_levels
-    return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id, status.classes)
+    newest = Levels(status.newest_levels.library, status.newest_levels.machine)
+    hold = Levels(status.held_levels.library, status.held_levels.machine) if status.HasField("held_levels") else None
+    return Announcement(status.id, newest, status.cluster_id, status.classes, hold)
 
 
 async def ask_snapshot_turn(
     links: PeerLinks, server: Server, request: SnapshotTurnRequest, timeout_s: float
 ) -> SnapshotTurnResponse | None:
-    """A voter's place in the queue for long snapshots; None if its version is too old, or it does not answer."""
+    """A voter's place in the queue for long snapshots; None if it is a Go program, or does not answer."""
     stub = PeerStub(links.to(server).urgent)
     try:
         response: SnapshotTurnResponse = await stub.SnapshotTurn(request, timeout=timeout_s)

@@ -22,7 +22,7 @@ def program_digest(machine: SessionMachine) -> bytes:
         parts.append(msgspec.__version__)
         parts += map(_layout, machine.codec.comparable.descriptions)
         if machine.codec.omits_start_values:
-            # Releases up to 0.7.0 leave such a field out of the state's hash, even after it has changed.
+            # The previous release adds these words, and replicas are compared only if their digests are equal.
             parts.append("writes changed start values")
     return sha256(repr(parts).encode()).digest()[:_DIGEST_BYTES]
 

@@ -5,7 +5,7 @@ any state size and load, but misses differences that never show in a response.  
 pauses the machine, and can only be compared at the same index.  So a node computes it automatically only if the state
 is small and no entries are arriving.
 
-Rules of this file.  A node stops only from library level 7 on, and only if it is outvoted by a majority of all voters.
+Rules of this file.  A node stops only if it has sessions, and is outvoted by a majority of all voters.
 Only voters that run the same version and have answered in the same round count towards that majority.  So a majority is
 still running after the node stops.
 """
@@ -18,7 +18,6 @@ from functools import cached_property
 from typing import Final
 
 from matchengine.errors import DivergedError
-from matchengine.replication.contracts.levels import MAJORITY_STATE
 from matchengine.replication.contracts.state_machine import begin_state_hash, bytes_to_copy
 from matchengine.replication.host.diverged_mark import mark_diverged
 from matchengine.replication.host.measurements import Measurements, keep_recent
@@ -38,7 +37,6 @@ _QUIET_S: Final = 5.0
 #: The largest state that is hashed without an operator's command.
 _MAX_STATE_BYTES: Final = 4 * 1024 * 1024
 _DIFFERENCES: Final = {
-    "answers": "gave different answers in minute %(at)d of the log's time",
     "results": "gave different answers in the minute up to entry %(at)d",
     "state": "have different states at entry %(at)d",
 }
@@ -61,13 +59,12 @@ class ReplicaCheck:
     @property
     def checksums(self) -> dict[str, Checksum]:
         """This node's recent checksums by kind, as ``cluster.proto`` describes them."""
-        answers = self._measurements.answers
-        found = {"state": self._message(self._measurements.state_hashes)}
-        if self._obeys_majority:
-            found["results"] = self._message(answers.by_index)
-        elif answers.minute:
-            found["answers"] = self._message({answers.minute: answers.checksum.to_bytes(4)})
-        return found
+        machine = self._group.machine
+        # Below the minimum level, equal states may have different hashes.
+        if isinstance(machine, SessionMachine) and not machine.levels.covers(machine.min_levels):
+            return {}
+        measured = self._measurements
+        return {"state": self._message(measured.state_hashes), "results": self._message(measured.answers.by_index)}
 
     def _message(self, values: Mapping[int, bytes]) -> Checksum:
         earlier = dict(values)
@@ -80,11 +77,6 @@ class ReplicaCheck:
         machine = self._group.machine
         return program_digest(machine) if isinstance(machine, SessionMachine) else b""
 
-    @property
-    def _obeys_majority(self) -> bool:
-        machine = self._group.machine
-        return isinstance(machine, SessionMachine) and machine.levels.library >= MAJORITY_STATE
-
     # --- comparing -------------------------------------------------------------------------
 
     def compare(self, told: Mapping[ServerId, Mapping[str, Checksum]], voter_count: int) -> None:
@@ -96,7 +88,8 @@ class ReplicaCheck:
             self._log_differences(member, own, theirs)
             if all(message.program == self._program for message in messages.values()):
                 witnesses[member] = theirs
-        if self._obeys_majority and (verdict := outvoted(own, witnesses, voter_count)):
+        has_sessions = isinstance(self._group.machine, SessionMachine)
+        if has_sessions and (verdict := outvoted(own, witnesses, voter_count)):
             # Write the mark first, because a stopping node releases its directory.  A leader does not transfer
             # leadership, because it might send its wrong state to bring the successor up to date.
             self._stop(mark_diverged(self._group.config, self._described(verdict)))

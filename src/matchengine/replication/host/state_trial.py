@@ -14,11 +14,9 @@ from contextlib import suppress
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError, UnstorableStateError
-from matchengine.replication.contracts.levels import SNAPSHOT_REPAIRS
 from matchengine.replication.host.group import Group
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.machines.sizes import is_small
-from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
 from matchengine.replication.sessions import SessionMachine
 
 logger = logging.getLogger(__name__)
@@ -31,11 +29,10 @@ _MAX_TIME_S: Final = 0.5
 
 
 class StateTrial:
-    """The trials of the machine that ``sessions`` wraps in ``group``."""
+    """The trials of the ``machine`` of ``group``."""
 
-    def __init__(self, group: Group, sessions: SessionMachine, machine: Machine[Any, Any]) -> None:
+    def __init__(self, group: Group, machine: Machine[Any, Any]) -> None:
         self._group = group
-        self._sessions = sessions
         self._machine = machine
         self._tried_index = 0
         self._spent_s = 0.0
@@ -72,7 +69,6 @@ class StateTrial:
         self._has_ended = not has_passed or self._spent_s > _MAX_TIME_S
 
     def _takes_snapshot(self) -> bool:
-        ALL_READ_REPAIRS.set(self._sessions.levels.library >= SNAPSHOT_REPAIRS)  # reset when this call's context ends
         try:
             self._machine.snapshot()
         except UnstorableStateError as error:
@@ -91,4 +87,4 @@ def state_trial_of(group: Group) -> StateTrial | None:
     if not isinstance(sessions, SessionMachine) or not isinstance(sessions.inner, Machine):
         return None
     has_checked_snapshots = codec_of(type(sessions.inner)).has_checked_snapshots
-    return StateTrial(group, sessions, sessions.inner) if has_checked_snapshots else None
+    return StateTrial(group, sessions.inner) if has_checked_snapshots else None

@@ -1,7 +1,7 @@
 """Packs the small commands of many sessions into one log entry, which is cheaper than an entry for each.
 
 :mod:`ingress.group_commit` decides when the waiting commands are sent.  They are also sent as soon as they fill an
-entry.  A large command is always sent at once in an entry of its own, compressed if the feature level allows it.
+entry.  A large command is always sent at once in an entry of its own, and compressed.
 
 Rules of this file.  The commands of a session are proposed in the order in which they arrived.  Waiting commands are
 proposed even if leadership is lost or the node stops; the backend then refuses them.  If an entry fails, each of its
@@ -16,7 +16,6 @@ from typing import Final
 import msgspec
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
 from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress.contracts import CallBacklog
 from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit
@@ -54,7 +53,7 @@ GROUP_LIMITS: Final = GroupLimits()
 
 
 class GroupedCommands:
-    """Proposes all session commands of a node; ``level()`` returns the library level in force.
+    """Proposes all session commands of a node.
 
     ``checked(command)`` returns the command to log in its place; see :meth:`sessions.SessionMachine.checked`.
     """
@@ -62,7 +61,6 @@ class GroupedCommands:
     def __init__(
         self,
         propose: Propose,
-        level: Callable[[], int],
         scheduler: Scheduler,
         limits: GroupLimits = GROUP_LIMITS,
         checked: Callable[[SessionCommand], SessionCommand] = lambda command: command,
@@ -71,7 +69,6 @@ class GroupedCommands:
         self._checked = checked
         self.deadlines = OpenDeadlines()
         self._propose = propose
-        self._level = level
         self._group_commit = GroupCommit(self.send_waiting, scheduler, backlog)
         self._limits = limits
         #: Small commands that have no outcome yet, waiting ones included.
@@ -92,13 +89,12 @@ class GroupedCommands:
         command = self._checked(command)
         if (deadline_ns := earliest_deadline(command)) is not None:
             done = self.deadlines.watch(deadline_ns, done)
-        level = self._level()
-        if len(command.payload) >= self._limits.large_bytes or level < GROUPED_COMMANDS:
+        if len(command.payload) >= self._limits.large_bytes:
             if any(waiting.session_id == command.session_id for waiting in self._waiting):
                 self.send_waiting()
             # Compress here even if the client sent a compressed block.  The client's block may be malformed, and
             # versions of LZ4 agree only on well-formed blocks.
-            self._propose(compressed_envelope(command) if level >= COMPRESSED_COMMANDS else command.envelope(), done)
+            self._propose(compressed_envelope(command), done)
         elif self._unanswered >= self._limits.commands:
             done(Failure(refusal_error(RefusalReason.BUSY)))
         else:

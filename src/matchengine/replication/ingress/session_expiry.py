@@ -13,7 +13,6 @@ from matchengine.replication.sessions import (
     EndReason,
     LastEntry,
     SessionMachine,
-    expire_envelope,
     expire_sessions_envelope,
 )
 
@@ -82,16 +81,10 @@ class SessionExpiry:
         """Restart every session's idle timeout, because clients could not reach the cluster without a leader."""
         self._tracker.forget()
 
-    def expire(self, now_ns: int, wall_ns: int) -> bytes | None:
-        """Leader only: the entry that ends the idle sessions, or None if there are none.
-
-        ``wall_ns`` is the wall clock, which stamps entries.  It is used only below library level 1.
-        """
-        machine = self._machine
-        if not machine.has_session_rules:
-            return expire_envelope(self._idle_ns) if machine.has_idle_sessions(self._idle_ns, wall_ns) else None
+    def expire(self, now_ns: int) -> bytes | None:
+        """Leader only: the entry that ends the idle sessions, or None if there are none."""
         awake_ns = self._awake(now_ns)
-        self._tracker.observe(machine.last_entries(), awake_ns)
+        self._tracker.observe(self._machine.last_entries(), awake_ns)
         idle = self._tracker.idle(self._idle_ns, awake_ns)
         return expire_sessions_envelope(idle) if idle else None
 

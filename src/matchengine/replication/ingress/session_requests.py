@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from matchengine.replication.admission.caller import CALLER, caller_identity, client_name
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.backend import Done, Outcome
-from matchengine.replication.contracts.levels import DEADLINES, KEYED_COMMANDS
 from matchengine.replication.ingress.contracts import IngressNode, PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.request_ids import names_for
@@ -67,8 +66,7 @@ class SessionRequests:
     ) -> PendingOutcome:
         """Propose one command of a session; the outcome may be a refusal that never reached the log.
 
-        ``key`` and ``deadline_ns`` are ignored below their feature levels, and a new leader knows the levels only once
-        it has applied its log.  A ``table`` replaces both; the caller must have checked its feature level.
+        A ``table`` replaces ``key`` and ``deadline_ns``.
         """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
@@ -83,10 +81,10 @@ class SessionRequests:
         numbered = SessionCommand(session_id, sequence, acknowledged, command)
         if table is not None:
             numbered = with_table(numbered, replace(table, keys=names_for(caller_identity(), table.keys)))
-        if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
+        if key is not None:
             (name,) = names_for(caller_identity(), [key.name])
             numbered = with_key(numbered, key._replace(name=name))
-        if deadline_ns and self._machine.levels.library >= DEADLINES:
+        if deadline_ns:
             numbered = with_deadline(numbered, deadline_ns)
         return self._node.propose_command(numbered)
 

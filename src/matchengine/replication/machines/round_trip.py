@@ -13,7 +13,7 @@ from array import array
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from datetime import datetime, time, timedelta, timezone, tzinfo
+from datetime import datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from enum import Enum
 from functools import cache
@@ -150,11 +150,6 @@ class _Paths:
 def changes_of(state: object, restored: object) -> list[Change]:
     """The outermost places in which two machines of one class differ: those in fields first."""
     return _Comparison().changes_of(state, restored)
-
-
-def changes_by_value(state: object, restored: object) -> list[Change]:
-    """:func:`changes_of` as library level 6 sees them; see :class:`_ComparisonByValue`."""
-    return _ComparisonByValue().changes_of(state, restored)
 
 
 class _Comparison:
@@ -363,26 +358,6 @@ class _Comparison:
                 self._changes.append(column.change_at(row, self._places.path_of(first)))
             are_new.append(first == restored_first == number)
         return column.only(are_new)
-
-
-class _ComparisonByValue(_Comparison):
-    """Accepts a copy of a frozen object, a cache that is filled later, and any zone with the same fixed offset."""
-
-    def _counts_by_value(self, kind: Any) -> bool:
-        return not is_edited_in_place(kind)
-
-    def _where_cached(self, _kind: type, _name: str, holders: _Column, /) -> _Column:
-        return holders
-
-    def _compare_instances(self, kind: Any, column: _Column) -> None:
-        if kind in (datetime, time):
-            column = column._replace(values=list(map(_with_fixed_zone, column.values)))
-        super()._compare_instances(kind, column)
-
-
-def _with_fixed_zone(moment: datetime | time) -> datetime | time:
-    offset = _fixed_offset(moment.tzinfo)
-    return moment if offset is None else moment.replace(tzinfo=timezone(offset, str(moment.tzname())))
 
 
 def _are_of(kind: type, values: list[Any]) -> Iterator[bool]:

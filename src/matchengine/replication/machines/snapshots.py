@@ -6,7 +6,6 @@ back and compared before it is used.  A state that needs no repair is written as
 
 from collections.abc import Sequence
 from contextlib import suppress
-from contextvars import ContextVar
 from typing import Any, Final
 
 import msgspec
@@ -37,16 +36,13 @@ from matchengine.replication.machines.repairs import (
     remedy_for,
     steps_of,
 )
-from matchengine.replication.machines.round_trip import ENCODE_ERRORS, Change, changes_by_value, changes_of
+from matchengine.replication.machines.round_trip import ENCODE_ERRORS, Change, changes_of
 from matchengine.replication.machines.start_values import as_written
 from matchengine.replication.machines.whole_numbers import are_marks_certain, mark_whole_numbers, restore_whole_numbers
 from matchengine.util.decoded_types import prepared
 
 #: A repair can uncover further changes inside its value, which the next round repairs.
 type _Rounds = list[list[Repair]]
-
-#: False while the cluster's level admits members that stop at a repair.  A state that they can store then gets none.
-ALL_READ_REPAIRS: ContextVar[bool] = ContextVar("matchengine-all-read-repairs", default=True)
 
 #: The last field of the JSON.  msgspec writes a line break only as a part of a ``msgspec.Raw``.
 _REPAIRS_FIELD: Final = b'\n"$repairs":'
@@ -85,13 +81,12 @@ def write_state(machine: object, form: Form) -> bytes:
 
 
 def _checked_snapshot(machine: object, form: Form, data: bytes) -> bytes:
-    compare = changes_of if ALL_READ_REPAIRS.get() else changes_by_value
-    changes = compare(machine, _derived(_read_back(machine, form, data)))
+    changes = changes_of(machine, _derived(_read_back(machine, form, data)))
     looks_repaired = _REPAIRS_FIELD in data
     marked = None if looks_repaired else mark_whole_numbers(as_written(machine), data, changes)
     if marked and are_marks_certain(machine, changes):
         return marked
-    if marked and not compare(machine, _derived(read_state([form], marked, type(machine).__module__).value)):
+    if marked and not changes_of(machine, _derived(read_state([form], marked, type(machine).__module__).value)):
         return marked
     return _repaired_snapshot(machine, form, data, changes)
 

@@ -43,7 +43,7 @@ async def require_level(node: RaftNode, what: str, *, library: int = 0, machine:
     """Raise RefusedError unless the cluster has reached these levels; ``what`` names the feature in the message.
 
     A follower may know an outdated level, so it raises NotLeaderError instead, and the client asks the leader.  A new
-    leader applies its log before it decides, and a founder sets the first levels.
+    leader applies its log before it decides, and puts its first levels in force.
     """
     needed, active = Levels(library, machine), node.feature_levels.active
     if active is not None and active.covers(needed):

@@ -117,6 +117,7 @@ class ClusterService(ClusterServicer):
             last_contact_ms=status.last_contact_ms,
             active_levels=_wire_levels(levels.active),
             newest_levels=_wire_levels(levels.newest),
+            held_levels=_wire_levels(levels.hold),
             order_entry=self._node.config.order_entry_address,
             cluster_id=self._node.cluster_id,
             members=[server.address for server in status.configuration.servers],

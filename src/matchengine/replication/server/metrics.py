@@ -69,6 +69,7 @@ class MetricsPage:
         families += _of_progress(self._node, status)
         families += _of_time(self._node)
         families += _of_jobs(self._node)
+        families += _of_levels(self._node)
         if self._node.measurements is not None:
             families += _of_measurements(self._node.measurements)
             families += _of_elections(self._node.measurements)
@@ -177,6 +178,11 @@ def _of_jobs(node: RaftNode) -> Iterator[Metric]:
     yield family("leader_jobs_failed", text, callbacks.failed_jobs)
     text = "How often a job of on_leadership was started again after an exception."
     yield family("leader_job_restarts_total", text, callbacks.job_restarts)
+
+
+def _of_levels(node: RaftNode) -> Iterator[Metric]:
+    text = "Whether feature_level or another member keeps the cluster below the newest feature level of this node."
+    yield family("feature_level_behind", text, node.feature_levels.is_behind)
 
 
 def _failure_tolerance(status: EngineStatus) -> int:

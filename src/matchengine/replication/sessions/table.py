@@ -119,10 +119,6 @@ class SessionTable:
 
     # --- reading ---------------------------------------------------------------------------
 
-    def has_idle(self, idle_ns: int, now_ns: int) -> bool:
-        """Whether a session's last entry is older than ``idle_ns`` at ``now_ns``."""
-        return any(now_ns - s.last_active > idle_ns for s in self.sessions.values())
-
     def missing(self, session_id: int) -> SessionStatus:
         """The status for a session that is not open."""
         del session_id  # this level does not remember ended sessions

@@ -1,6 +1,6 @@
 """Tags calls with their cluster's id, so that a node of another cluster at the same address refuses them.
 
-The id travels in gRPC metadata, which HashiCorp's nodes and older versions ignore.  Calls without an id are served.
+The id travels in gRPC metadata, which HashiCorp's nodes ignore.  Calls without an id are served.
 """
 
 import time

@@ -98,9 +98,9 @@ class _ObservedCommands(GroupedCommands):
     """Reports every command to the observer; ``in_flight`` have no outcome."""
 
     def __init__(self, process: SimulatedProcess) -> None:
-        sessions, limits = process.sessions, process.context.group_limits
+        limits = process.context.group_limits
         scheduler = Scheduler(process.before_pump, process.later, process.now_s)
-        super().__init__(self._propose_entry, lambda: sessions.levels.library, scheduler, limits)
+        super().__init__(self._propose_entry, scheduler, limits)
         self._process = process
         self.in_flight = 0
 
@@ -295,7 +295,7 @@ class SimulatedServices:
         now_ns = process.clock_us * 1000
         if now_ns >= self._expires_at:
             self._expires_at = now_ns + self._expiry.interval_ns
-            if process.leads and (envelope := self._expiry.expire(now_ns, process.host.now_ns())):
+            if process.leads and (envelope := self._expiry.expire(now_ns)):
                 self.node.propose_envelope(envelope)
 
     def leadership_changed(self, *, leads: bool) -> None:

@@ -83,8 +83,7 @@ async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "
                 pb.JournalStatusRequest(), timeout=_ANSWER_S
             )
         except grpc.aio.AioRpcError as error:
-            is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
-            failures.append(f"{address} has no journal; upgrade it" if is_older else failure_text(address, error))
+            failures.append(failure_text(address, error))
     if not kept:
         raise MatchEngineError(f"no node gives its journal: {'; '.join(failures)}")
     chosen = min(kept, key=lambda address: kept[address].complete_after)

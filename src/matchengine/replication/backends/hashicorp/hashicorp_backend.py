@@ -27,7 +27,6 @@ from matchengine.errors import (
     UnstorableStateError,
 )
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.backends.copies import refuse_copy
 from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
 from matchengine.replication.backends.hashicorp.bridge_control import (
@@ -69,6 +68,7 @@ from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.loss_watch import LossWatch
 from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
+from matchengine.replication.backends.start_checks import vet_start
 from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
@@ -163,7 +163,7 @@ class HashicorpBackend:
         self._kept.callback(keeper.close)
         try:
             members = await shield(asyncio.to_thread(files.members))
-            await refuse_copy(files, members, config, self._tls)
+            await vet_start(files, members, self._machine, config, self._tls)
             path = str(self._data_dir.path)
             open_keeper = partial(keeper.open, is_exact=False, predecessors=self._data_dir.predecessors)
             await shield(asyncio.to_thread(open_keeper, path, config.id, lambda: self.cluster_id))

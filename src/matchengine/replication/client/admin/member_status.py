@@ -46,6 +46,8 @@ class MemberStatus(msgspec.Struct, frozen=True):
     #: The node's feature level, and the highest that its version can execute; empty if the node has no levels.
     level: str = ""
     newest_level: str = ""
+    #: The node's ``feature_level``, if that keeps the cluster from rising by itself; otherwise empty.
+    held_level: str = ""
     #: From the leader's configuration, so it is unknown without a leader.
     suffrage: MemberSuffrage = MemberSuffrage.UNKNOWN
     #: The number of committed entries that the node has not applied; None without a leader.

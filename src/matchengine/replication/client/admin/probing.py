@@ -219,6 +219,7 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         resident_bytes=status.resident_bytes,
         level=_levels(status, "active_levels"),
         newest_level=_levels(status, "newest_levels"),
+        held_level=_levels(status, "held_levels"),
         order_entry=status.order_entry,
         cluster_id=cluster_of(status),
         clock_offset_ms=status.clock_offset_ms if status.HasField("clock_offset_ms") else None,
