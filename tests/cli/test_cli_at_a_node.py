@@ -196,7 +196,7 @@ def test_rejects_are_named_and_change_nothing(here):
     [
         (("node", "--id", "", "--data-dir", "d"), "id: ''"),
         (("node", "--id", "a", "--data-dir", "d", "--address", "nowhere"), "address: 'nowhere'"),
-        (("node", "--id", "a", "--data-dir", "d", "--address", "h:99999"), "port '99999'"),
+        (("node", "--id", "a", "--data-dir", "d", "--address", "h:99999"), "'h:99999' is not"),
         (("book", "ACME", "--addresses", ","), "addresses: the list is empty"),
         (("demo", "--seconds", "0"), "--seconds 0"),
     ],
