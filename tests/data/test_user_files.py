@@ -4,11 +4,14 @@ import bz2
 import gzip
 import io
 import lzma
+import time
 import tracemalloc
 import zipfile
+import zlib
 from compression import zstd
 
 import lz4.frame
+import psutil
 import pytest
 
 from matchengine.export.kafka_properties import read_properties
@@ -48,6 +51,19 @@ def test_unicode_with_and_without_a_byte_order_mark(saved, encoding, mark):
 def test_another_encoding_is_refused_with_its_line(saved):
     with pytest.raises(ValueError, match="file: line 3: the byte 0xfc is not UTF-8 text; save the file as UTF-8"):
         read_text(saved(f"\n\n{TEXT}".encode("cp1252")))
+
+
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        (b"\xef\xbb\xbfa\n\xfc", "line 2: the byte 0xfc is not UTF-8 text"),
+        ("\ufeffa\n".encode("utf-16-le") + b"b", "line 2: the byte 0x62 is not UTF-16-LE text"),
+        ("\ufeffa\n".encode("utf-16-be") + b"\xdc\0", "line 2: the byte 0xdc is not UTF-16-BE text"),
+    ],
+)
+def test_damage_after_a_byte_order_mark_is_refused_with_its_line(saved, data, cause):
+    with pytest.raises(ValueError, match=cause):
+        read_text(saved(data))
 
 
 @pytest.mark.parametrize("compress", [*STREAMS, zipped])
@@ -96,3 +112,36 @@ def test_a_large_file_of_settings_is_refused_before_it_is_in_memory(saved, read,
     finally:
         tracemalloc.stop()
     assert peak < 2.5 * user_files.MAX_TEXT_BYTES
+
+
+def with_huge_dictionary(data):
+    """An xz stream whose block asks for a dictionary of 4 GiB."""
+    packed = bytearray(lzma.compress(data, preset=0))
+    assert packed[12:16] == b"\x02\x00\x21\x01", "a header of 12 bytes, with LZMA2 as the only filter"
+    packed[16] = 40
+    packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
+    return bytes(packed)
+
+
+@pytest.mark.parametrize("compress", [*STREAMS, with_huge_dictionary, zipped])
+def test_a_huge_compressed_file_is_refused_quickly(saved, compress):
+    limit = 1024 * 1024
+    packed = compress(bytes(32 * limit))
+    # Up to 32 GiB, in a file that is within the limit itself.
+    path = saved(packed if compress is zipped else packed * min(1024, limit // len(packed)))
+    process = psutil.Process()
+    resident_bytes = process.memory_info().rss
+    began_s = time.process_time()
+    with pytest.raises(ValueError, match=r"file: (has more than 1048576 bytes|.* not enough memory)") as refusal:
+        read_bytes(path, limit)
+    assert time.process_time() - began_s < 2
+    assert process.memory_info().rss - resident_bytes < 16 * limit, refusal  # its traceback keeps what was read
+
+
+def test_a_lack_of_memory_is_named(saved, monkeypatch):
+    def refuse(*_, **__):
+        raise MemoryError
+
+    monkeypatch.setattr(lzma.LZMAFile, "read", refuse)
+    with pytest.raises(ValueError, match="file: cannot be read: there is not enough memory to unpack it"):
+        read_bytes(saved(with_huge_dictionary(b"small")))

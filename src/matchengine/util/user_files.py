@@ -5,9 +5,10 @@ functions that take a path begin its text with that path.
 """
 
 import bz2
-import codecs
 import contextlib
+import gzip
 import io
+import json
 import lzma
 import os
 import tomllib
@@ -15,7 +16,6 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterator
 from compression import zstd
-from functools import partial
 from typing import IO, Any, Final
 
 import lz4.frame
@@ -25,13 +25,13 @@ MAX_BYTES = 2 * 1024 * 1024 * 1024
 #: Limit on a file of settings or a key; a million characters fit in every encoding.
 MAX_TEXT_BYTES: Final = 8 * 1024 * 1024
 _PIECE_BYTES: Final = 1024 * 1024
-#: By the first bytes of a stream.  ``xz -9`` needs 65 MiB of memory, but a header may ask for 4 GiB.
-_DECOMPRESSORS: Final[dict[bytes, Callable[[], Any]]] = {
-    b"\x1f\x8b": partial(zlib.decompressobj, wbits=16 + zlib.MAX_WBITS),
-    b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, memlimit=256 * 1024 * 1024),
-    b"BZh": bz2.BZ2Decompressor,
-    b"\x04\x22\x4d\x18": lz4.frame.LZ4FrameDecompressor,
-    b"\x28\xb5\x2f\xfd": zstd.ZstdDecompressor,
+#: By the first bytes of a file.
+_OPENERS: Final[dict[bytes, Callable[[IO[bytes]], Any]]] = {
+    b"\x1f\x8b": gzip.open,
+    b"\xfd7zXZ\0": lzma.open,
+    b"BZh": bz2.open,
+    b"\x04\x22\x4d\x18": lz4.frame.open,
+    b"\x28\xb5\x2f\xfd": zstd.open,
 }
 _ZIP: Final = b"PK\x03\x04"
 
@@ -63,7 +63,8 @@ def read_text(path: str | os.PathLike[str], max_bytes: int = MAX_TEXT_BYTES) -> 
 def read_bytes(path: str | os.PathLike[str], max_bytes: int | None = None) -> bytes:
     """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home directory.
 
-    Reading and unpacking stop soon after ``max_bytes``, by default ``MAX_BYTES``.
+    Reading and unpacking stop soon after ``max_bytes``, by default ``MAX_BYTES``.  Python's readers of bzip2 and xz
+    ignore whatever follows a complete stream and does not begin as a valid one.
     """
     limit = max_bytes or MAX_BYTES
     with _named(path), open(expand_home(path), "rb") as file:
@@ -72,24 +73,14 @@ def read_bytes(path: str | os.PathLike[str], max_bytes: int | None = None) -> by
 
 def decode_text(data: bytes) -> str:
     """The text in UTF-8, UTF-16 or UTF-32, without a byte order mark.  An error names the line, but no file."""
-    encoding = _encoding(data)
     try:
-        return data.decode(encoding).removeprefix("\ufeff")
+        return data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
-        line = data[: error.start].decode(encoding).count("\n") + 1
+        line = error.object[: error.start].decode(error.encoding).count("\n") + 1
+        byte = error.object[error.start]
         raise ValueError(
-            f"line {line}: the byte {data[error.start]:#04x} is not {encoding} text; save the file as UTF-8"
+            f"line {line}: the byte {byte:#04x} is not {error.encoding.upper()} text; save the file as UTF-8"
         ) from None
-
-
-def _encoding(data: bytes) -> str:
-    """The encoding in which the first character is a byte order mark or ASCII, as with JSON (RFC 4627, section 3)."""
-    for encoding in ("UTF-32LE", "UTF-32BE", "UTF-16LE", "UTF-16BE"):
-        mark = codecs.encode("\ufeff", encoding)
-        first = data[: len(mark)].decode(encoding, "replace")
-        if first and (first == "\ufeff" or first.isascii()):
-            return encoding
-    return "UTF-8"
 
 
 @contextlib.contextmanager
@@ -101,13 +92,11 @@ def _named(path: str | os.PathLike[str]) -> Iterator[None]:
     # LZ4 raises RuntimeError for damaged data, and so does zip for a password.
     except (EOFError, RuntimeError, lzma.LZMAError, zipfile.BadZipFile, zlib.error, zstd.ZstdError) as error:
         raise ValueError(f"{path}: cannot be read: {error}") from error
+    # The header of an xz file may ask for 4 GiB.  Most systems grant that, and provide only the part that is used.
+    except MemoryError as error:
+        raise ValueError(f"{path}: cannot be read: there is not enough memory to unpack it") from error
     except ValueError as error:
         raise ValueError(f"{path}: {error}") from error
-
-
-def _check_size(content: bytearray, limit: int) -> None:
-    if len(content) > limit:
-        raise ValueError(f"has more than {limit} bytes, the limit for such a file")
 
 
 def _bounded(file: IO[bytes], limit: int) -> bytes:
@@ -115,30 +104,19 @@ def _bounded(file: IO[bytes], limit: int) -> bytes:
     content = bytearray()
     while piece := file.read(_PIECE_BYTES):
         content += piece
-        _check_size(content, limit)
+        if len(content) > limit:
+            raise ValueError(f"has more than {limit} bytes, the limit for such a file")
     return bytes(content)
 
 
 def _unpacked(data: bytes, limit: int) -> bytes:
     if data.startswith(_ZIP):
         return _from_zip(data, limit)
-    for magic, new_decompressor in _DECOMPRESSORS.items():
+    for magic, open_packed in _OPENERS.items():
         if data.startswith(magic):
-            return _from_streams(data, new_decompressor, limit)
+            with open_packed(io.BytesIO(data)) as file:
+                return _bounded(file, limit)
     return data
-
-
-def _from_streams(packed: bytes, new_decompressor: Callable[[], Any], limit: int) -> bytes:
-    """All streams of a file."""
-    content = bytearray()
-    while packed:
-        decompressor = new_decompressor()
-        content += decompressor.decompress(packed, limit + 1 - len(content))
-        _check_size(content, limit)
-        if not decompressor.eof:
-            raise EOFError("the compressed data is truncated")
-        packed = (decompressor.unused_data or b"").lstrip(b"\0")
-    return bytes(content)
 
 
 def _from_zip(packed: bytes, limit: int) -> bytes:
