@@ -8,7 +8,8 @@ from matchengine.errors import InputError
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.types import MAX_INT64
-from matchengine.readers.table_reader import CellParser, TableReader, optional
+from matchengine.readers.table_reader import CellParser, TableWithHeader, optional
+from matchengine.readers.table_text import TableText
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.util.column_names import is_remark
 from matchengine.v1 import exchange_pb2 as pb
@@ -22,7 +23,7 @@ _NONE: Final = "none"
 
 def read_limits(path: Path, ignore: Collection[str] = ()) -> dict[int, LimitsChange]:
     """The changes by their lines; raises InputError.  Rows without a limit are left out."""
-    table = TableReader(path, ["account"])
+    table = TableWithHeader.find(TableText.read(path), ["account"])
     count = _removable(table.integer(0, MAX_INT64), 0)
     limits = {
         "blocked": optional(_boolean),

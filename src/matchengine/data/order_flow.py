@@ -13,7 +13,6 @@ import pyarrow.compute as pc
 from matchengine.data.tables import DIGITS, column_table, decimals, joined
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
-from matchengine.readers.binary_formats import check_not_binary
 from matchengine.readers.files import read_recording
 from matchengine.readers.recordings.databento import is_databento, load_databento
 from matchengine.readers.recordings.flash import is_flash, load_flash
@@ -30,7 +29,7 @@ from matchengine.readers.recordings.order_file import (
     read_orders,
 )
 from matchengine.readers.recordings.workload import Origins, ReplayWorkload
-from matchengine.readers.table_reader import mentions
+from matchengine.readers.table_text import TableText, decode_table
 from matchengine.sync import ExchangeClient
 from matchengine.util.column_names import leave_out
 from matchengine.util.user_files import expand_home
@@ -87,17 +86,18 @@ def _read(place: Path, ignore: Collection[str]) -> pa.Table:
     if ".csv" in place.suffixes:
         place.stat()  # callers expect FileNotFoundError for a missing table
     content = read_recording(place)
-    check_not_binary(place, content)
     if is_flash(content):
         flash = load_flash(place, content)
         return _table_of(flash.workload, Origins(flash.sequences, array("q", [0]) * len(flash.sequences)))
-    if not mentions(content, "cl_ord_id"):
-        if is_databento(content):
-            return _table_of(*load_databento(place, content))
+    text = TableText(place, decode_table(place, content))
+    del content  # a day's recording is large
+    if not text.mentions("cl_ord_id"):
+        if is_databento(text):
+            return _table_of(*load_databento(text))
         if is_lobster_name(place):
             day = load_lobster_files(find_pair(place))
             return _table_of(day.workload, day.origins)
-    return pa.table({name: _array(name, values) for name, values in read_orders(place, ignore, content).items()})
+    return pa.table({name: _array(name, values) for name, values in read_orders(text, ignore).items()})
 
 
 def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:

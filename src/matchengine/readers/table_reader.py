@@ -8,85 +8,42 @@ such columns are left out with a warning.  Every error is an InputError with the
 
 import contextlib
 import csv
-import io
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import cached_property
-from itertools import islice
 from operator import getitem, itemgetter
-from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Self, override
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
-from matchengine.readers.binary_formats import check_not_binary
-from matchengine.readers.files import read_recording
+from matchengine.readers.table_text import NUMBER, SEPARATORS, FirstRow, TableText
 from matchengine.util.column_names import column_key, leave_out
-from matchengine.util.user_files import decode_text
 
 #: The value of a cell's text.  Raises ValueError with the rest of a sentence that begins with the column and the text.
 type CellParser = Callable[[str], Any]
 
-_SEPARATORS: Final = ",;\t| "
-_MAX_TITLE_ROWS: Final = 100
-_NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 #: Before the point, as in the largest number of 64 bits.
 _MAX_DIGITS: Final = 20
 _TOO_LONG: Final = f"has more than {_MAX_DIGITS} digits before the point or {MAX_DECIMALS} after it"
 _REMEMBERED: Final = 4096
-#: Room for the titles and the header of a file.
-_HEAD_BYTES: Final = 65_536
 
 
-class TableReader:
-    """The rows of the CSV file ``path``, whose ``content`` may have been read already.
-
-    The table begins with a header that has the columns ``required``; without those, at the first row with a number.
-    ``first`` has the cells of that row.  One of the ``separators`` is between the cells.
-    """
+class TableReader(ABC):
+    """The rows of ``text`` below its first ``skipped`` lines.  ``first`` has the cells of the table's first row."""
 
     #: What the user counts to find a row.
     UNIT = "line"
 
-    def __init__(
-        self, path: Path, required: Collection[str] = (), content: bytes | None = None, separators: str = _SEPARATORS
-    ) -> None:
-        self.path = path
-        content = read_recording(path) if content is None else content
-        check_not_binary(path, content)
-        try:
-            self._utf8 = decode_text(content).replace("\ufeff", "").encode()
-        except ValueError as error:
-            raise InputError(f"{path}: {error}") from error
-        starts = [start for separator in separators for start in self._starts(separator, required)]
-        _, self._separator, line, self.first = max(starts, key=itemgetter(0), default=(0, ",", 1, []))
-        self._required: set[str] = set()
-        self._skipped = line if required else line - 1
-        self._rows = self._reader(self._separator, self._skipped)
-        self.require(required)
-
-    def _reader(self, separator: str, skipped: int = 0) -> Any:
-        text = io.TextIOWrapper(io.BytesIO(self._utf8), encoding="utf-8", newline="")
-        heading = {line.strip() for line in islice(text, skipped)} - {""}
-        # An empty line in the place of a repeated one keeps the count of lines.
-        lines = ("\n" if line.strip() in heading else line for line in text)
-        # Without ``strict``, a quote that is never closed would swallow the rows behind it.
-        return csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
-
-    def _starts(self, separator: str, required: Collection[str]) -> Iterator[tuple[int, str, int, list[str]]]:
-        """Rows at which the table may begin: how many cells speak for that, the separator, the line, the cells."""
-        rows, wanted = self._reader(separator), {*map(column_key, required)}
-        for _ in range(_MAX_TITLE_ROWS):
-            with contextlib.suppress(csv.Error):  # quotes do not fit a wrong separator
-                cells = [cell.strip() for cell in next(rows, ())]
-                numbers = sum(bool(_NUMBER.fullmatch(cell.replace(",", "."))) for cell in cells)
-                if any(cells):
-                    fitting = len(wanted.intersection(map(column_key, cells))) if required else numbers
-                    yield fitting, separator, rows.line_num, cells
-                if numbers:
-                    return
+    def __init__(self, text: TableText, first: FirstRow, skipped: int) -> None:
+        self.path = text.path
+        self.first = first.cells
+        self._text = text
+        self._separator = first.separator
+        self._skipped = skipped
+        self._rows = text.csv_reader(first.separator, skipped)
 
     @property
     def line(self) -> int:
@@ -105,37 +62,6 @@ class TableReader:
         """The error for a line, by default that of the latest row."""
         return InputError(f"{self.path}: {self.place(line or self.line)}: {cause}")
 
-    def skip_subheaders(self) -> None:
-        """Pass over the rows that pandas writes below the header for its further levels, such as Ticker,SPY,SPY."""
-        with contextlib.suppress(csv.Error):  # reading the rows reports it
-            rows = self._reader(self._separator, self._skipped)
-            skipped = self._skipped
-            for cells in rows:
-                if not _is_subheader([cell.strip() for cell in cells]):
-                    break
-                self._skipped = skipped + rows.line_num
-        self._rows = self._reader(self._separator, self._skipped)
-
-    def other_columns(self, read: Collection[str], pattern: re.Pattern[str]) -> list[str]:
-        """The columns besides those that are ``read`` in whose :func:`column_key` the pattern is found."""
-        keys = {*map(column_key, read)}
-        return [name for name in self.first if column_key(name) not in keys and pattern.search(column_key(name))]
-
-    def has_column(self, name: str) -> bool:
-        """Whether the header has this name, in any spelling."""
-        return column_key(name) in map(column_key, self.first)
-
-    def require(self, names: Collection[str]) -> None:
-        """Raise InputError unless the header has these columns, which cannot be ignored."""
-        keys = {*map(column_key, self.first)}
-        self._required.update(map(column_key, names))
-        for name in names:
-            if column_key(name) not in keys:
-                raise self.error(
-                    f"there is no column {name} in {self._separator.join(self.first)[:100]!r}; the header needs "
-                    f"{', '.join(names)[:100]}, with commas, semicolons or tabs between them"
-                )
-
     def rows(
         self,
         columns: Mapping[str, CellParser],
@@ -144,10 +70,10 @@ class TableReader:
     ) -> Iterator[tuple[Any, ...]]:
         """The values of each row, in the order of ``columns``.
 
-        With a header, the cells of a column that it lacks are empty, and other columns go to ``judge``, by default
-        :func:`leave_out`, unless they are in ``ignore``.  Without one, ``columns`` are the first cells of a row.
+        The cells of a column that a header lacks are empty.  Its other columns go to ``judge``, by default
+        :func:`leave_out`, unless they are in ``ignore``.
         """
-        places, unknown = self._places(columns, ignore) if self._required else ([*range(len(columns))], {})
+        places, unknown = self._places(columns, ignore)
         width = max(len(self.first), max(places) + 1)
         pick, parsed = itemgetter(*places), [_ParsedCells(*column) for column in columns.items()]
         try:
@@ -164,32 +90,13 @@ class TableReader:
         except (ValueError, csv.Error) as error:
             raise self.error(str(error)) from None
 
+    @abstractmethod
     def _places(self, columns: Collection[str], ignore: Collection[str]) -> tuple[list[int], dict[int, str]]:
         """The place of each column, or -1; and the names of the other columns, by place."""
-        ignored = {*map(column_key, ignore)} - self._required
-        wanted = {column_key(name): -1 for name in columns}
-        unknown = {}
-        for place, name in enumerate(self.first):
-            key = column_key(name)
-            # pandas numbers the rows in a first column without a name.
-            if key in ignored or not (key or place):
-                continue
-            if key in wanted:
-                if wanted[key] >= 0:
-                    raise self.error(f"the header has the column {name} twice")
-                wanted[key] = place
-            else:
-                unknown[place] = name or f"number {place + 1}"
-        return [*wanted.values()], unknown
 
     @cached_property
     def _decimal_marks(self) -> set[str]:
-        """The marks of those numbers in the file that have only one reading, such as 12,5."""
-        edge = re.escape(self._separator) + r'\r\n"'
-        number = r"-?(\d+[{0}](\d\d?|\d{{4,}})|(0|\d{{4,}})[{0}]\d{{3}})"
-        return {
-            mark for mark in ".," if re.search(f"[{edge}] *{number.format(mark)} *([{edge}]|$)".encode(), self._utf8)
-        }
+        return self._text.decimal_marks(self._separator)
 
     def number(self, text: str) -> Decimal:
         """The parser for a number with any number of decimals, which may have an exponent."""
@@ -199,7 +106,7 @@ class TableReader:
                 whole, rest, between = text[:-4], text[-3:], "semicolons" if self._separator == ";" else "tabs"
                 raise ValueError(f"is ambiguous between {between}; write {whole}{rest} or {whole}.{rest}0")
             text = text.replace(",", ".")
-        if not _NUMBER.fullmatch(text):
+        if not NUMBER.fullmatch(text):
             raise ValueError("is not a number such as 1234.5, without a unit or a separator of thousands")
         number = Decimal(text)
         if number and number.adjusted() >= _MAX_DIGITS:
@@ -229,11 +136,89 @@ class TableReader:
         return parse
 
 
+class TableWithoutHeader(TableReader):
+    """A table whose columns are known by their order: those that are read are the first cells of a row."""
+
+    @classmethod
+    def find(cls, text: TableText) -> Self:
+        """The table that begins at the first row with a number."""
+        first = text.find_numbers()
+        return cls(text, first, skipped=first.line - 1)
+
+    @override
+    def _places(self, columns: Collection[str], ignore: Collection[str]) -> tuple[list[int], dict[int, str]]:
+        return [*range(len(columns))], {}
+
+
+class TableWithHeader(TableReader):
+    """A table whose columns are known by their names in ``header``."""
+
+    def __init__(self, text: TableText, header: FirstRow) -> None:
+        super().__init__(text, header, skipped=header.line)
+        self._required: set[str] = set()
+
+    @classmethod
+    def find(cls, text: TableText, required: Collection[str], separators: str = SEPARATORS) -> Self:
+        """The table whose header has the ``required`` columns, with one of the ``separators``; raises InputError."""
+        table = cls(text, text.find_header(required, separators))
+        table.require(required)
+        return table
+
+    def skip_subheaders(self) -> None:
+        """Pass over the rows that pandas writes below the header for its further levels, such as Ticker,SPY,SPY."""
+        with contextlib.suppress(csv.Error):  # reading the rows reports it
+            rows = self._text.csv_reader(self._separator, self._skipped)
+            skipped = self._skipped
+            for cells in rows:
+                if not _is_subheader([cell.strip() for cell in cells]):
+                    break
+                self._skipped = skipped + rows.line_num
+        self._rows = self._text.csv_reader(self._separator, self._skipped)
+
+    def other_columns(self, read: Collection[str], pattern: re.Pattern[str]) -> list[str]:
+        """The columns besides those that are ``read`` in whose :func:`column_key` the pattern is found."""
+        keys = {*map(column_key, read)}
+        return [name for name in self.first if column_key(name) not in keys and pattern.search(column_key(name))]
+
+    def has_column(self, name: str) -> bool:
+        """Whether the header has this name, in any spelling."""
+        return column_key(name) in map(column_key, self.first)
+
+    def require(self, names: Collection[str]) -> None:
+        """Raise InputError unless the header has these columns, which cannot be ignored."""
+        keys = {*map(column_key, self.first)}
+        self._required.update(map(column_key, names))
+        for name in names:
+            if column_key(name) not in keys:
+                raise self.error(
+                    f"there is no column {name} in {self._separator.join(self.first)[:100]!r}; the header needs "
+                    f"{', '.join(names)[:100]}, with commas, semicolons or tabs between them"
+                )
+
+    @override
+    def _places(self, columns: Collection[str], ignore: Collection[str]) -> tuple[list[int], dict[int, str]]:
+        ignored = {*map(column_key, ignore)} - self._required
+        wanted = {column_key(name): -1 for name in columns}
+        unknown = {}
+        for place, name in enumerate(self.first):
+            key = column_key(name)
+            # pandas numbers the rows in a first column without a name.
+            if key in ignored or not (key or place):
+                continue
+            if key in wanted:
+                if wanted[key] >= 0:
+                    raise self.error(f"the header has the column {name} twice")
+                wanted[key] = place
+            else:
+                unknown[place] = name or f"number {place + 1}"
+        return [*wanted.values()], unknown
+
+
 def _is_subheader(cells: list[str]) -> bool:
     """Whether a row has at most a label without digits, and one name for all other columns."""
     label = "".join(cells[:1])
     names = {*filter(None, cells[1:])}
-    return len(names) <= 1 and not any(map(str.isdigit, label)) and not any(map(_NUMBER.fullmatch, names))
+    return len(names) <= 1 and not any(map(str.isdigit, label)) and not any(map(NUMBER.fullmatch, names))
 
 
 def one_of(*words: str) -> CellParser:
@@ -251,11 +236,6 @@ def one_of(*words: str) -> CellParser:
 def optional(parse: CellParser) -> CellParser:
     """The parser that also takes an empty cell, as None."""
     return lambda text: parse(text) if text else None
-
-
-def mentions(content: bytes, column: str) -> bool:
-    """Whether the beginning of a file has a column's name, in any spelling and encoding."""
-    return column_key(column) in column_key(content[:_HEAD_BYTES].decode("ascii", "ignore"))
 
 
 class _ParsedCells(dict[str, Any]):

@@ -11,7 +11,6 @@ Rules of this file:
 import warnings
 from collections import Counter
 from collections.abc import Sequence
-from pathlib import Path
 
 from matchengine.exchange.types import Side
 from matchengine.readers.recordings.databento_rows import (
@@ -26,17 +25,19 @@ from matchengine.readers.recordings.databento_rows import (
 )
 from matchengine.readers.recordings.order_entry import KnownSide, OrderEntry, Part, rank_of
 from matchengine.readers.recordings.workload import Origins, ReplayWorkload
-from matchengine.readers.table_reader import TableReader, mentions
+from matchengine.readers.table_reader import TableReader, TableWithHeader
+from matchengine.readers.table_text import TableText
 
 
-def is_databento(content: bytes) -> bool:
+def is_databento(text: TableText) -> bool:
     """Whether a file begins as one of Databento's CSV files, of any schema."""
-    return mentions(content, "ts_event")
+    return text.mentions("ts_event")
 
 
-def load_databento(path: Path, content: bytes | None = None) -> tuple[ReplayWorkload, Origins]:
-    """Read ``path``, unless its ``content`` is given; raises InputError, and warns once of an incomplete recording."""
-    table = TableReader(path, REQUIRED, content)
+def load_databento(text: TableText) -> tuple[ReplayWorkload, Origins]:
+    """Read a recording; raises InputError, and warns once of an incomplete recording."""
+    path = text.path
+    table = TableWithHeader.find(text, REQUIRED)
     rows = read_rows(table)
     decimals, ticks = price_ticks(path, {row.price for row in rows if row.has_order})
     translator = _Translator(table, ticks)

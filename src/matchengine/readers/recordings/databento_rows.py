@@ -13,7 +13,7 @@ from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE
 from matchengine.readers.recordings.workload import MAX_UINT64
-from matchengine.readers.table_reader import CellParser, TableReader, one_of, optional
+from matchengine.readers.table_reader import CellParser, TableReader, TableWithHeader, one_of, optional
 
 REQUIRED: Final = ("ts_recv", "ts_event", "instrument_id", "action", "side", "price", "size", "order_id", "sequence")
 SIDES: Final = {"B": Side.BUY, "A": Side.SELL}
@@ -55,7 +55,7 @@ class Row(NamedTuple):
         return self.action in "ACM" or (self.action == "F" and self.side != "N")
 
 
-def read_rows(table: TableReader) -> list[Row]:
+def read_rows(table: TableWithHeader) -> list[Row]:
     """All rows, because even one that changes no order can end an event; raises InputError."""
     columns: dict[str, CellParser] = {
         "rtype": optional(partial(_check_schema, table)),

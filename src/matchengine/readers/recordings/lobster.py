@@ -31,7 +31,8 @@ from matchengine.readers.recordings.workload import (
     new_order,
     reduce,
 )
-from matchengine.readers.table_reader import CellParser, TableReader, one_of, optional
+from matchengine.readers.table_reader import CellParser, TableReader, TableWithHeader, one_of, optional
+from matchengine.readers.table_text import TableText
 from matchengine.util.column_names import column_key
 
 PRICE_DECIMALS: Final = 4
@@ -79,14 +80,14 @@ def _symbol(name: str) -> str:
     return found[0] if found else "LOBSTER"
 
 
-def _table(directory: Path, stem: str, required: Sequence[str]) -> TableReader:
+def _table(directory: Path, stem: str, required: Sequence[str]) -> TableWithHeader:
     path = find_file(directory, rf"{stem}\.csv", rf"{stem}\.csv\.xz", rf"(.*[\W_])?{stem}([\W_].*)?")
     if path is None:
         raise InputError(
             f"{directory}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
             f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day"
         )
-    return TableReader(path, required)
+    return TableWithHeader.find(TableText.read(path), required)
 
 
 def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[Origins, bytes]:
@@ -136,7 +137,7 @@ def _load_trades(table: TableReader, sequences: array[int]) -> Iterator[tuple[in
         yield trade
 
 
-def _load_books(table: TableReader, sequences: array[int]) -> Iterator[BookRow]:
+def _load_books(table: TableWithHeader, sequences: array[int]) -> Iterator[BookRow]:
     named = sum(column_key(name).startswith(("ask", "bid")) for name in table.first)
     levels = max(1, math.ceil(named / 4))
     if levels > MAX_LEVELS:

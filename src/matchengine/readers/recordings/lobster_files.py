@@ -17,7 +17,8 @@ from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.files import find_file
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE, BookLevels, Part, rank_of
-from matchengine.readers.table_reader import CellParser, TableReader
+from matchengine.readers.table_reader import CellParser, TableReader, TableWithoutHeader
+from matchengine.readers.table_text import TableText
 
 _DIRECTIONS: Final = {1: Side.BUY, -1: Side.SELL}
 _LAST_KIND: Final = 7
@@ -100,7 +101,7 @@ def parse_seconds(table: TableReader, text: str) -> int:
 
 def read_messages(path: Path) -> tuple[list[LobsterMessage], int]:
     """The events that change the visible orders, and the number of all; raises InputError for a malformed line."""
-    table = TableReader(path)
+    table = TableWithoutHeader.find(TableText.read(path))
     # Some downloads have a seventh column, which is not used.  A halt has the size 0, and a code for a price.
     columns: dict[str, CellParser] = {
         "time": partial(parse_seconds, table),
@@ -132,7 +133,7 @@ class LobsterBooks:
     """The order book file.  ``levels`` is the depth of its books."""
 
     def __init__(self, path: Path) -> None:
-        self._table = table = TableReader(path)
+        self._table = table = TableWithoutHeader.find(TableText.read(path))
         self.levels = max(1, math.ceil(sum(map(bool, table.first)) / 4))
         if self.levels > MAX_LEVELS:
             raise InputError(f"{path}: {self.levels} levels are above the limit of {MAX_LEVELS}")

@@ -24,7 +24,8 @@ from matchengine.readers.recordings.workload import (
     reduce,
     reenter,
 )
-from matchengine.readers.table_reader import TableReader, one_of, optional
+from matchengine.readers.table_reader import TableReader, TableWithHeader, one_of, optional
+from matchengine.readers.table_text import TableText
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_commands import pack_commands
 
@@ -58,12 +59,12 @@ _TRUTH: Final = one_of("true", "false")
 _REWRITTEN: Final = re.compile(r"\d+\.0+|\d([.,]\d+)?[eE]\+\d+")
 
 
-def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None = None) -> OrderColumns:
+def read_orders(text: TableText, ignore: Collection[str] = ()) -> OrderColumns:
     """``COLUMNS``, those of ``DESTINATION`` that the file has, and the ``ATTRIBUTES`` that it uses; raises InputError.
 
     The ids are numbers if all of them can be, and otherwise texts.  A saved table of a recording keeps its ``ORIGINS``.
     """
-    table = TableReader(path, _REQUIRED, content)
+    table = TableWithHeader.find(text, _REQUIRED)
     parsers = {
         "action": one_of(*_ACTIONS),
         "cl_ord_id": _client_id,
@@ -101,7 +102,7 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
 
 def read_one_flow(path: Path, ignore: Collection[str] = ()) -> OrderColumns:
     """As :func:`read_orders`, for a file that may have only one symbol and one account."""
-    columns = read_orders(path, ignore)
+    columns = read_orders(TableText.read(path), ignore)
     for name in DESTINATION:
         found = [value for value in dict.fromkeys(columns.get(name, ())) if value is not None]
         if len(found) > 1:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from matchengine.readers.table_reader import TableReader
+from matchengine.readers.table_reader import TableReader, TableWithHeader
 from matchengine.up.flows.candle_formats import BINANCE_COLUMNS, COLUMNS, PRICES, SUMS
 from matchengine.util.column_names import column_key
 
@@ -47,7 +47,7 @@ class CandleColumns(NamedTuple):
 
 def find_columns(table: TableReader, symbol: str) -> CandleColumns:
     """The columns for the instrument ``symbol``; raises InputError if none has the time."""
-    if not table.has_column("open"):
+    if not isinstance(table, TableWithHeader):
         volume = "volume" if len(table.first) >= len(COLUMNS) else None
         sums: Sequence[str] = ("close_time", *SUMS) if len(table.first) == len(BINANCE_COLUMNS) else ()
         return CandleColumns(["time"], is_index=False, volume=volume, notes=_volume_notes(volume), sums=sums)

@@ -10,13 +10,13 @@ import json
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.errors import InputError
 from matchengine.readers.files import read_recording
-from matchengine.readers.table_reader import TableReader
+from matchengine.readers.table_reader import TableReader, TableWithHeader, TableWithoutHeader
+from matchengine.readers.table_text import TableText, decode_table
 from matchengine.util.extras import MissingExtraError, needs_extra
-from matchengine.util.user_files import decode_text
 
 #: A year of minutes from Binance has 527,040 lines and about 80 MB.
 MAX_LINES: Final = 600_000
@@ -29,13 +29,13 @@ SUMS: Final = ("quote_volume", "count", "taker_buy_volume", "taker_buy_quote_vol
 BINANCE_COLUMNS: Final = (*COLUMNS, "close_time", *SUMS, "ignore")
 _FEATHER: Final = b"ARROW1"
 _PARQUET: Final = b"PAR1"
-#: A list of lists or of objects, in any encoding.
-_JSON: Final = re.compile(rb"[\s\0\xef\xbb\xbf\xfe\xff]*\[[\s\0]*[\[\]{]")
+#: A list of lists or of objects.
+_JSON: Final = re.compile(r"\s*\[\s*[\[\]{]")
 #: A header that names the columns in the order which they have without one.  Only some of Binance's files have it.
-_BINANCE_HEADER: Final = re.compile(rb"open_time,open,high,low,close,volume[a-z_,]*")
+_BINANCE_HEADER: Final = re.compile(r"open_time,open,high,low,close,volume[a-z_,]*")
 
 
-class _ConvertedTable(TableReader):
+class _ConvertedTable(TableWithHeader):
     """The user's file has rows, and neither lines nor a header among them."""
 
     UNIT = "row"
@@ -45,28 +45,47 @@ class _ConvertedTable(TableReader):
         return max(1, line - 1)
 
 
+class CsvFile(NamedTuple):
+    """A user's file as CSV, to which it may have been converted."""
+
+    path: Path
+    text: str
+    is_converted: bool
+
+    def with_header(self, required: Sequence[str]) -> TableWithHeader:
+        """The table whose header has these columns; raises InputError."""
+        text = TableText(self.path, self.text)
+        return _ConvertedTable.find(text, required, ",") if self.is_converted else TableWithHeader.find(text, required)
+
+
+def read_as_csv(path: Path) -> CsvFile:
+    """The file in any of the formats; raises InputError."""
+    content = read_recording(path, MAX_BYTES)
+    if content.startswith((_FEATHER, _PARQUET)):
+        return CsvFile(path, decode_table(path, _from_arrow(path, content)), is_converted=True)
+    text = decode_table(path, content)
+    if _JSON.match(text):
+        return CsvFile(path, _from_json(path, text), is_converted=True)
+    return CsvFile(path, text, is_converted=False)
+
+
 def open_table(path: Path) -> TableReader:
     """A table with a header that has the prices, or without any header; raises InputError."""
-    content = read_recording(path, MAX_BYTES)
-    if converted := converted_table(path, content, PRICES):
-        return converted
-    _check_length(path, max(content.count(b"\n"), content.count(b"\r")), "lines")
-    table = TableReader(path, (), content)
+    file = read_as_csv(path)
+    if file.is_converted:
+        return file.with_header(PRICES)
+    _check_length(path, max(file.text.count("\n"), file.text.count("\r")), "lines")
     # Whatever stands above the numbers has to be a header: under unknown names, the order of the columns is unknown.
-    if table.line == 0 and len(table.first) > len(PRICES) and table.first[1][:1].isdigit():
-        return TableReader(path, (), _BINANCE_HEADER.sub(b"", content))
-    table = TableReader(path, PRICES, content)
+    if _begins_with_candle(file):
+        return TableWithoutHeader.find(TableText(path, _BINANCE_HEADER.sub("", file.text)))
+    table = file.with_header(PRICES)
     table.skip_subheaders()
     return table
 
 
-def converted_table(path: Path, content: bytes, required: Sequence[str]) -> TableReader | None:
-    """The table in a file that is not CSV."""
-    if content.startswith((_FEATHER, _PARQUET)):
-        return _ConvertedTable(path, required, _from_arrow(path, content), ",")
-    if _JSON.match(content):
-        return _ConvertedTable(path, required, _from_json(path, content), ",")
-    return None
+def _begins_with_candle(file: CsvFile) -> bool:
+    _, line, cells = TableText(file.path, file.text).find_numbers()
+    return line == 1 and len(cells) > len(PRICES) and cells[1][:1].isdigit()
 
 
 def _check_length(path: Path, count: int, unit: str = "rows") -> None:
@@ -74,9 +93,9 @@ def _check_length(path: Path, count: int, unit: str = "rows") -> None:
         raise InputError(f"{path}: has more than {MAX_LINES:,} {unit}; use a part of it, or longer candles")
 
 
-def _from_json(path: Path, content: bytes) -> bytes:
+def _from_json(path: Path, document: str) -> str:
     try:
-        rows = json.loads(decode_text(content), parse_float=str, parse_int=str)
+        rows = json.loads(document, parse_float=str, parse_int=str)
     except (ValueError, RecursionError) as error:
         raise InputError(f"{path}: is not JSON: {error}") from None
     _check_length(path, len(rows))
@@ -89,7 +108,7 @@ def _from_json(path: Path, content: bytes) -> bytes:
         if type(row) is not type(first):
             raise InputError(f"{path}: row {number}: {row!r:.40} does not have the form of row 1")
         writer.writerow(map(row.get, header) if isinstance(row, dict) else row[: max(len(header), len(COLUMNS))])
-    return text.getvalue().encode(errors="replace")
+    return text.getvalue()
 
 
 def _names_of_cells(count: int) -> Sequence[str]:

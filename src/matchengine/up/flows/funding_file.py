@@ -11,11 +11,10 @@ from typing import Final
 
 from matchengine.errors import InputError
 from matchengine.exchange.futures.contracts import MAX_FUNDING_RATE, WHOLE_FUNDING_RATE
-from matchengine.readers.files import read_recording
-from matchengine.readers.table_reader import TableReader
+from matchengine.readers.table_reader import TableReader, TableWithHeader
 from matchengine.readers.table_times import parse_time, resolve_times
 from matchengine.up.flows.candle_file import matching_files
-from matchengine.up.flows.candle_formats import MAX_BYTES, converted_table
+from matchengine.up.flows.candle_formats import read_as_csv
 from matchengine.up.flows.events import OnEvent, VenueEvent
 from matchengine.up.flows.file_dates import date_text
 from matchengine.up.venue_file.model import name_of_files
@@ -77,16 +76,15 @@ def hours_for(rates: Mapping[int, int], usual_hours: int) -> int:
     return math.gcd(usual_hours, *(-(-time_ms // HOUR_MS) for time_ms, rate in rates.items() if rate))
 
 
-def _open(path: Path) -> TableReader:
-    content = read_recording(path, MAX_BYTES)
-    converted_table(path, content, ())  # so that damage is not reported as a missing column
+def _open(path: Path) -> TableWithHeader:
+    file = read_as_csv(path)
     for name in _RATES:
         with suppress(InputError):
-            return converted_table(path, content, [name]) or TableReader(path, [name], content)
+            return file.with_header([name])
     raise InputError(f"{path}: has no header with a column for the funding rate; name it one of {', '.join(_RATES)}")
 
 
-def _rows(table: TableReader) -> Iterator[tuple[int, int, int]]:
+def _rows(table: TableWithHeader) -> Iterator[tuple[int, int, int]]:
     """The line, the time and the rate of each row."""
     time_name = next(filter(table.has_column, _TIMES), None)
     if time_name is None:

@@ -15,10 +15,10 @@ from typing import Final
 from matchengine.errors import InputError, RefusedError
 from matchengine.gateways.web.desk.names import parse_name
 from matchengine.gateways.web.desk.profit import traded
-from matchengine.readers.table_reader import TableReader, optional
+from matchengine.readers.table_reader import TableWithHeader, optional
+from matchengine.readers.table_text import TableText
 from matchengine.up.venue_file.model import Roster
 from matchengine.util.column_names import column_key
-from matchengine.util.user_files import read_bytes
 from matchengine.venue.client.reader import ExchangeReader
 
 _MAX_BYTES: Final = 1_000_000
@@ -88,13 +88,13 @@ def _has_all_words(short_name: str, name: str) -> bool:
     return len(words) > 1 and words.issuperset(re.findall(r"\w+", name))
 
 
-def _table_of(path: Path) -> tuple[TableReader, tuple[str, ...]]:
-    content = read_bytes(path, _MAX_BYTES)
+def _table_of(path: Path) -> tuple[TableWithHeader, tuple[str, ...]]:
+    text = TableText.read(path, _MAX_BYTES)
     for columns in _HEADERS:
         with suppress(InputError):
-            return TableReader(path, columns, content, _SEPARATORS), columns
+            return TableWithHeader.find(text, columns, _SEPARATORS), columns
     # This raises the error for the simplest header.
-    return TableReader(path, ["name"], content, _SEPARATORS), ("name",)
+    return TableWithHeader.find(text, ["name"], _SEPARATORS), ("name",)
 
 
 def _parse_part(text: str) -> str:
