@@ -5,6 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+import rich.table
+
 from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.doubts import Doubt
 from matchengine.bot_testing.backtest.figures import Point
@@ -14,6 +16,7 @@ from matchengine.bot_testing.backtest.times import as_datetime, minute
 from matchengine.bot_testing.backtest.trades import Trade
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, short
 from matchengine.util.printable import printable
+from matchengine.util.table_lines import table_lines
 from matchengine.v1 import exchange_pb2 as pb
 
 MODEL_LIMITS: Final = (
@@ -97,13 +100,12 @@ def _table_lines(table: Table) -> Iterator[str]:
     if not table.rows:
         return
     yield f"{table.title}:"
-    rows = [table.header, *table.rows]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        cells = enumerate(zip(row, widths, strict=True))
-        yield "  " + "  ".join(
-            cell.ljust(size) if at < table.text_columns else cell.rjust(size) for at, (cell, size) in cells
-        )
+    shown = rich.table.Table(box=None, padding=(0, 0, 0, 2))
+    for at, name in enumerate(table.header):
+        shown.add_column(name, justify="left" if at < table.text_columns else "right")
+    for row in table.rows:
+        shown.add_row(*map(printable, row))
+    yield from table_lines(shown)
 
 
 # --- rows and tables -----------------------------------------------------------------------

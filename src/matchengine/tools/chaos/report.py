@@ -1,10 +1,12 @@
 """The report of a run."""
 
 import msgspec
+from rich.table import Column, Table
 
 from matchengine.testing.linearizability import Verdict
 from matchengine.tools.chaos.balance import Conservation
 from matchengine.tools.chaos.gauges import Series
+from matchengine.util.table_lines import table_lines
 
 _MIB = 1024 * 1024
 
@@ -233,8 +235,9 @@ def _recovery(recovery_s: float | None) -> str:
 def _table(what: str, gauges: dict[str, Series], unit: int = 1) -> list[str]:
     """A header line, then one line per place."""
     digits = 1 if unit > 1 else 0
-    lines = [f"{what:<12}" + "".join(f"{head:>9}" for head in ("min", "median", "max", "last"))]
+    figures = [Column(head, justify="right", min_width=8) for head in ("min", "median", "max", "last")]
+    table = Table(Column(what, min_width=12), *figures, box=None, padding=(0, 0, 0, 1), pad_edge=False)
     for place, series in gauges.items():
         values = (series.least, series.median, series.most, series.last)
-        lines.append(f"{place:<12}" + "".join(f"{value / unit:9.{digits}f}" for value in values))
-    return lines
+        table.add_row(place, *(f"{value / unit:.{digits}f}" for value in values))
+    return table_lines(table)
