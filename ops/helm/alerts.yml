@@ -203,7 +203,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
-          action: Start the nodes that are down, and upgrade older ones. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/guides/journal.md).
+          action: Start the nodes that are down. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/guides/journal.md).
 
       - alert: MatchengineGatewayDown
         # Service discovery drops the targets of pods that do not run, so a component without targets counts too.

@@ -1,4 +1,4 @@
-"""FIX gateways of a release and of today serve one session in turn, before a node of either version."""
+"""FIX gateways of the previous release and of today serve one session in turn, before a node of either version."""
 
 from contextlib import ExitStack
 
@@ -6,17 +6,16 @@ import pytest
 from deployment import command_of, deployed_node
 from exchange_under_test import COMMAND
 
-from git_history import RELEASES, program_at, releases_since
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
-from tiers import nightly, nightly_but_last
+from git_history import PREVIOUS, RELEASES, program_at
+from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
 
 @pytest.fixture
-def released(tmp_path_factory, release):
-    """The command of the release."""
-    return command_of(program_at(RELEASES[release], tmp_path_factory))
+def released(tmp_path_factory):
+    """The command of the previous release."""
+    return command_of(program_at(RELEASES[PREVIOUS], tmp_path_factory))
 
 
 def hear(client, count):
@@ -59,13 +58,7 @@ def take_turns(deployment, gateways):
     assert [len(client.reported("F")) for client in (alice, bob)] == [len(gateways)] * 2
 
 
-@pytest.mark.parametrize(
-    ("release", "is_node_released"),
-    [
-        *nightly_but_last([(release, True) for release in releases_since(OLDEST_RELEASE)]),
-        *nightly([(release, False) for release in releases_since("0.3.0")]),
-    ],
-)
+@pytest.mark.parametrize("is_node_released", [True, *nightly([False])])
 async def test_a_session_moves_between_the_gateways_of_both_versions(tmp_path, released, is_node_released):
     async with (
         deployed_node(tmp_path, released if is_node_released else COMMAND) as deployment,

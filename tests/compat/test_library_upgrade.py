@@ -1,4 +1,4 @@
-"""Clusters of a release, with a user's machine and with the store, are upgraded node by node while clients write."""
+"""Clusters of the previous release, with a user's machine and the store, are upgraded while clients write."""
 
 import asyncio
 import json
@@ -15,15 +15,14 @@ from deployment import issue_certificates
 from library_user import MACHINES, TIMEOUT_S, customer
 
 from async_waiting import until
-from git_history import RELEASES, ROOT, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, ROOT, program_at
 from go_programs import build
 from matchengine import MatchEngineError, NodeConfig, restore
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.backup import fetch_backup
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
-from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
 
 NAMES = "abc"
 #: Between two writes or attempts, which leaves the machine to the nodes that start.
@@ -74,10 +73,8 @@ class Cluster:
             await fetch_backup(self.admin, list(self.members.values()), file)
         return True
 
-    async def raise_level(self):
-        if leader := await self.leader():
-            await self.admin.upgrade(self.members[leader], Levels(NEWEST_LIBRARY_LEVEL, 0))
-        return bool(leader)
+    async def is_at_newest_level(self):
+        return all(status.active_levels.library == NEWEST_LIBRARY_LEVEL for status in (await self.statuses()).values())
 
 
 class Writers:
@@ -118,13 +115,8 @@ async def kill(process):
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
-@pytest.mark.parametrize("version", releases_since(OLDEST_RELEASE))
-async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(
-    version, engine, tmp_path, tmp_path_factory, request
-):
-    # Below library level 6, the keys of a result are sorted.
-    keys_before = ["bills", "paid"] if version == "0.4.0" else ["paid", "bills"]
-    release = program_at(RELEASES[version], tmp_path_factory, "." if engine == "hashicorp" else "src")
+async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, tmp_path, tmp_path_factory, request):
+    release = program_at(RELEASES[PREVIOUS], tmp_path_factory, "." if engine == "hashicorp" else "src")
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")
         build(release / "build" / "engine", "./cmd/matchengine-hashicorp", module=release / "engines" / "hashicorp")
@@ -171,9 +163,9 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(
             await in_both(Cluster.snapshot, "a")
             # A new node leads old ones, then an old node leads new ones.
             for name, leader in ("a", "a"), ("b", "c"), ("c", "b"):
-                assert await writers.during(replace(name, leader)) == [keys_before] * 2
+                assert await writers.during(replace(name, leader)) == [["paid", "bills"]] * 2
                 await in_both(Cluster.agrees)
-            assert await writers.during(in_both(Cluster.raise_level)) == [["paid", "bills"]] * 2
+            await writers.during(in_both(Cluster.is_at_newest_level))
             await in_both(Cluster.snapshot, "a")
             await writers.during(replace("a", "a"))
             await in_both(Cluster.agrees)

@@ -1,19 +1,17 @@
-"""Commands at a real node of each release: the window of versions decides, except for an operator's commands."""
+"""Commands at a real node of each release: only the previous release is served."""
 
 import sys
 
 import pytest
 from exchange_under_test import COMMAND, Exchange, must
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine.cli.exits import Exit
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
-SUPPORTED = releases_since(OLDEST_RELEASE)
-TOO_OLD = [release for release in RELEASES if release not in SUPPORTED]
+TOO_OLD = [release for release in RELEASES if release != PREVIOUS]
 #: A session, a read, a query of the journal, a feed, and an exporter.
 CLIENT_COMMANDS = [
     "instrument add ACME --tick 1 --lot 1",
@@ -35,17 +33,16 @@ def exchange(tmp_path, tmp_path_factory, release):
 
 
 @pytest.mark.parametrize("release", nightly_but_last(TOO_OLD))
-def test_an_old_node_is_refused_by_clients_and_reached_by_operators(exchange):
+def test_an_old_node_is_refused_by_clients_and_shown_to_operators(exchange):
     for line in CLIENT_COMMANDS:
         refused = exchange.call(line)
         assert refused.code == Exit.ENVIRONMENT, line
         assert f"{exchange.address} is too old" in refused.err, line
-    assert "leader" in must(exchange.call("cluster status")).out
-    assert exchange.address in must(exchange.call("member list")).out
-    must(exchange.run("raftadmin @ verify_leader"))
+        assert "stop all nodes" in " ".join(refused.err.split()), line
+    assert exchange.address in exchange.call("cluster status").out
 
 
-@pytest.mark.parametrize("release", nightly_but_last(SUPPORTED))
+@pytest.mark.parametrize("release", [PREVIOUS])
 def test_a_supported_node_serves_sessions_reads_and_queries(exchange):
     must(exchange.call("instrument add ACME --tick 1 --lot 1"))
     must(exchange.call("submit ACME buy 5 --price 17 --id 1"))

@@ -13,7 +13,7 @@ from bank_tellers import NODE_MODULES
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from tiers import nightly
@@ -60,7 +60,7 @@ def order_in_guide():
     return order_id, f"id={order_id} created={created_ms}; {buy}"
 
 
-@pytest.fixture(params=["today", *nightly(releases_since("0.10.0"))])
+@pytest.fixture(params=["today", *nightly([PREVIOUS])])
 def checkout(request, tmp_path_factory):
     """The example of a release, which loads that release's protocol, has to keep working too."""
     if request.param in RELEASES:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from missing import require_packages
 from tiers import nightly
 
@@ -36,7 +36,7 @@ def write_candles(path):
         archive.writestr("candles.csv", "".join(rows))
 
 
-@pytest.fixture(params=["today", *nightly(releases_since("0.6.0"))])
+@pytest.fixture(params=["today", *nightly([PREVIOUS])])
 def importable_bot(request, monkeypatch, tmp_path_factory):
     """The bot of a release has to keep its result too."""
     examples = ROOT / "examples"

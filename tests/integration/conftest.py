@@ -10,7 +10,9 @@ from page_session import PageSession
 from running_nodes import SOURCES, TIMEOUT_S, RunningNode  # noqa: F401 - tests import them from here
 
 from command_line import Finished, run_here
-from git_history import RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, program_at
+from go_programs import build
+from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import PROGRAM, free_addresses
 
 COMMAND = [*PROGRAM]
@@ -73,3 +75,14 @@ def matchengine_process():
 def sources_of(tmp_path_factory):
     """Gives the sources of the release with a version."""
     return cache(lambda version: program_at(RELEASES[version], tmp_path_factory))
+
+
+@pytest.fixture
+def previous_sources(request, engine, sources_of, tmp_path_factory):
+    """The sources of the previous release, with its own Go program if the test's ``engine`` needs one."""
+    if engine != ClusterEngine.HASHICORP:
+        return sources_of(PREVIOUS)
+    request.getfixturevalue("go_programs")
+    checkout = program_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
+    build(checkout / "build" / "engine", "./cmd/matchengine-hashicorp", module=checkout / "engines" / "hashicorp")
+    return checkout / "src"

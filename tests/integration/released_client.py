@@ -60,7 +60,7 @@ async def released_client(sources, addresses, tls):
 
 
 async def serve(tls, *addresses):
-    # The one place where every release has it.
+    # The one place where every release up to 0.11.0 has it.
     from matchengine.client.exchange import ExchangeClient
 
     options = {"tls": tls} if tls else {}  # 0.1.0 lacks the argument

@@ -9,10 +9,9 @@ import grpc
 from deployment import grant_accounts, issue_certificates, node_options
 from released_client import TIMEOUT_S, released_client
 
-from git_history import releases_since
+from git_history import PREVIOUS
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.venue.client.exchange import ExchangeClient
@@ -95,7 +94,7 @@ async def started(cluster):
 
 def client_for(release, sources, addresses, tls=""):
     """Today's client if it works with nodes of the release, and else the client in the release's ``sources``."""
-    if release in releases_since(OLDEST_RELEASE):
+    if release == PREVIOUS:
         return ExchangeClient(addresses, tls=tls, timeout_s=TIMEOUT_S)
     return released_client(sources, addresses, tls)
 
@@ -111,9 +110,9 @@ async def acme_client(cluster, release, sources):
         yield client
 
 
-async def upgrade(cluster, node):
-    """Stop ``node`` as an operator does, and start today's program on the same directory."""
+async def upgrade(cluster, node, program=SOURCES):
+    """Stop ``node`` as an operator does, and start ``program`` on the same directory."""
     assert await asyncio.to_thread(node.stop) == 0, node.last_words()
-    node.program = SOURCES
+    node.program = program
     node.start()
     await cluster.caught_up(node)

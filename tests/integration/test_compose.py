@@ -13,7 +13,7 @@ from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.repeated_orders import check_repeated_orders
 
 from command_line import run_here
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine import BUY
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.gateways.web.server.keys import read_keys
@@ -27,9 +27,7 @@ from web_pages import content_at
 pytestmark = pytest.mark.ci
 
 SERVICES = read_compose_file(ROOT)["services"]
-UP, STATUS, MAKE_KEY, REPLACE_VOLUME, UPGRADE, RAISE_LEVEL = (
-    block.text for block in run_by(__file__, "docs/guides/deployment.md")
-)
+UP, STATUS, MAKE_KEY, REPLACE_VOLUME, UPGRADE = (block.text for block in run_by(__file__, "docs/guides/deployment.md"))
 ORDERS = 20
 
 
@@ -212,9 +210,8 @@ def named_volumes(checkout):
     return {(name, f"{file['name']}_{mount}") for name, mount in mounts if not mount.startswith(".")}
 
 
-@pytest.mark.parametrize("release", nightly_but_last(releases_since("0.10.0")))
-def test_the_volumes_of_a_release_keep_working_and_one_can_be_replaced(services, tmp_path_factory, release):
-    released = program_at(RELEASES[release], tmp_path_factory, ".")
+def test_the_volumes_of_a_release_keep_working_and_one_can_be_replaced(services, tmp_path_factory):
+    released = program_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
     assert named_volumes(released) <= named_volumes(ROOT)
     services.checkout = services.image = released
     services.up()
@@ -223,10 +220,12 @@ def test_the_volumes_of_a_release_keep_working_and_one_can_be_replaced(services,
     before = healthy_status(services)
 
     services.checkout = ROOT
-    services.follow(UPGRADE + RAISE_LEVEL)
+    services.follow(UPGRADE)
     assert {name: image for name, (_, image) in services.running.items()} == dict.fromkeys([*NODES, "web"], ROOT)
     upgraded = healthy_status(services)
-    assert f"feature level {NEWEST_LIBRARY_LEVEL}.{NEWEST_LEVEL};" in upgraded
+    until(
+        lambda: f"feature level {NEWEST_LIBRARY_LEVEL}.{NEWEST_LEVEL};" in healthy_status(services), "the level rises"
+    )
     assert members_in(upgraded) == members_in(before)
     assert count_orders(services) == ORDERS
     wait_until_accepted(services, key)
@@ -271,7 +270,7 @@ def test_the_containers_come_up_and_there_is_a_market():
 
         assert done(REPLACE_VOLUME).returncode == 0
         assert replaced_between(before, until(complete_status, "all nodes answer again")) == ["node2"]
-        assert done(UPGRADE + RAISE_LEVEL).returncode == 0
+        assert done(UPGRADE).returncode == 0
         assert until(lambda: markets_at("127.0.0.1:8080"), "the gateway is back") == ["ACME"]
     finally:
         print(done(f"{compose} logs --tail 100").stdout)

@@ -6,19 +6,18 @@ import pytest
 from running_nodes import acme_client, certificates_for, cluster_of, started, upgrade
 from tests.integration.link_process import links_to
 from tests.integration.test_rolling_upgrade import (
-    LAST_WITH_LOWER_LEVEL,
-    LEVELS,
+    NEWEST,
     agree,
-    raised,
+    reached,
     run_as_operator,
     trading,
 )
 
+from git_history import PREVIOUS
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = pytest.mark.nightly
 
-RELEASE = LAST_WITH_LOWER_LEVEL
 ROUND_TRIP_S = 0.08
 BATCH_SIZE = 200
 
@@ -28,7 +27,7 @@ async def distant_cluster(program, directory):
     """Each node's address is that of a slow link, which its peers, the trader and the operator all cross."""
     targets = free_addresses(3)
     async with links_to(targets, ROUND_TRIP_S) as addresses:
-        certificates = certificates_for(RELEASE, directory)
+        certificates = certificates_for(PREVIOUS, directory)
         cluster = cluster_of(program, 3, directory, certificates=certificates, addresses=addresses)
         for node, target in zip(cluster.nodes, targets, strict=True):
             node.words += ["--listen", target]
@@ -51,15 +50,15 @@ async def upgraded_with_the_leader_last(cluster, trader):
 
 
 async def test_nothing_is_lost_or_doubled_while_distant_nodes_are_upgraded(tmp_path, sources_of):
-    program = sources_of(RELEASE)
+    program = sources_of(PREVIOUS)
     async with (
         distant_cluster(program, tmp_path) as cluster,
-        acme_client(cluster, RELEASE, program) as client,
+        acme_client(cluster, PREVIOUS, program) as client,
         trading(client, batch_size=BATCH_SIZE) as trader,
     ):
         await trader.progress()
         await upgraded_with_the_leader_last(cluster, trader)
-        await agree(cluster, trader)
-        await raised(cluster, trader, LEVELS[RELEASE])
+        await reached(cluster, NEWEST)
+        await trader.progress()
         await agree(cluster, trader)
     print(f"{trader.orders} orders; the longest pause between two responses was {trader.longest_pause_s:.2f} s")

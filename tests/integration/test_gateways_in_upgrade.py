@@ -4,15 +4,14 @@ import asyncio
 
 import pytest
 from deployment import Deployment, command_of, grant_accounts, issue_certificates
-from exchange_under_test import COMMAND
+from exchange_under_test import COMMAND, TIMEOUT_S
 from running_gateway import KEYS, LIMIT
 from running_nodes import cluster_of, started, upgrade
+from tests.integration.test_rolling_upgrade import ENGINES, NEWEST, agree, reached, trading
 
-from git_history import releases_since
 from matchengine.gateways.web.server.keys import issue_key
-from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from signed_requests import rest_request
-from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
@@ -51,13 +50,11 @@ class Market:
             pass
         assert report.get(150) == "0", report.fields
 
-    async def buy(self, web, bots=None):
-        """All bots, or so many of them, buy at the same time."""
+    async def buy(self, web):
+        """All bots buy at the same time."""
         terms = LIMIT | {"symbol": self.symbol, "side": "BUY", "quantity": 1, "price": 10, "recvWindow": 60_000}
         name = f"buy-{sum(self.bought.values())}"
-        self._requests = [
-            rest_request("POST", "order", key, newClientOrderId=name, **terms) for key in self.keys[:bots]
-        ]
+        self._requests = [rest_request("POST", "order", key, newClientOrderId=name, **terms) for key in self.keys]
         self._responses = await self._send(web)
         assert all(response.get("status") == "FILLED" for response in self._responses), self._responses
         self.bought[self.symbol] += len(self._requests)
@@ -77,44 +74,39 @@ class Market:
 
 async def upgrade_nodes(cluster, market, web):
     await market.list_instrument()
-    # Up to 0.7.0, a gateway before nodes of its own version rejects all but one order of its first batch.
-    await market.buy(web, bots=1)
     leader = await cluster.leader()
     for node in sorted(cluster.nodes, key=lambda node: node is leader):
         await market.buy(web)
         await upgrade(cluster, node)
         await market.resend(web)
-    await market.list_instrument()
-    await market.buy(web)
-
-
-async def raise_level(cluster, market, web):
-    await market.buy(web)
-    await cluster.admin.upgrade((await cluster.leader()).address)
+    await reached(cluster, NEWEST)
     await market.resend(web)
     await market.list_instrument()
     await market.buy(web)
 
 
-@pytest.mark.parametrize("release", nightly_but_last(releases_since("0.4.0")))
-async def test_no_order_is_rejected_or_doubled_at_any_step(tmp_path, sources_of, release):
+@pytest.mark.parametrize("engine", ENGINES)
+async def test_no_order_is_rejected_or_doubled_at_any_step(tmp_path, previous_sources, engine):
     certificates = issue_certificates(tmp_path)
-    released = command_of(sources_of(release))
-    async with started(cluster_of(sources_of(release), 3, tmp_path, certificates=certificates)) as cluster:
+    released = command_of(previous_sources)
+    async with started(cluster_of(previous_sources, 3, tmp_path, engine, certificates)) as cluster:
         deployment = Deployment(tmp_path, certificates, cluster.addresses)
         async with deployment.operator() as operator:
             await grant_accounts(operator)
+            await operator.add_instrument("ACME", "0.01", "1")
         market = Market(deployment)
-        try:
-            async with deployment.web_gateway(released) as web, deployment.fix_gateway(released) as fix:
-                market.log_on(fix)
-                await upgrade_nodes(cluster, market, web)
-            async with deployment.web_gateway(COMMAND) as web:
-                await market.resend(web)
-                async with deployment.fix_gateway(COMMAND) as fix:
+        bob = ExchangeClient(cluster.addresses, account=2, tls=certificates / "BOB", timeout_s=TIMEOUT_S)
+        async with bob, trading(bob, orders_before=None) as trader:
+            try:
+                async with deployment.web_gateway(released) as web, deployment.fix_gateway(released) as fix:
                     market.log_on(fix)
-                    await raise_level(cluster, market, web)
-        finally:
-            market.alice.disconnect()
+                    await upgrade_nodes(cluster, market, web)
+                async with deployment.web_gateway(COMMAND) as web, deployment.fix_gateway(COMMAND) as fix:
+                    await market.resend(web)
+                    market.log_on(fix)
+                    await market.list_instrument()
+                    await market.buy(web)
+            finally:
+                market.alice.disconnect()
+            await agree(cluster, trader)
         await market.assert_each_order_once()
-        assert len({status.state_hash for status in await cluster.state_hashes()}) == 1

@@ -136,7 +136,6 @@ async def test_a_directory_from_before_the_journal_says_from_when_it_is_complete
             await cluster.admin.snapshot(node.address)
             await trade(client, 2)
         await upgrade(cluster, node)
-        await cluster.admin.upgrade(node.address)
         ids, _ = await trades_at(cluster, node)
         shown = await asyncio.to_thread(run_process, "cluster", "status", "--json", "--addresses", node.address)
     assert ids == kept and json.loads(shown.out)["journal"]["complete_since"] > 0

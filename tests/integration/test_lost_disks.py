@@ -10,8 +10,6 @@ import pytest
 from running_nodes import SOURCES, TIMEOUT_S, RunningNode, cluster_of, started
 
 from async_waiting import until
-from git_history import RELEASES, program_at
-from go_programs import build
 from matchengine import BUY, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.replication.host.peer_reports import DEBT_KEY
@@ -19,8 +17,6 @@ from matchengine.replication.host.peer_reports import DEBT_KEY
 ROUNDS = 6
 TRADERS = 16
 MAX_ORDERS = 400_000
-#: The last release whose nodes know nothing of debts.
-RELEASE = "0.10.0"
 
 
 async def stats_of(cluster, node):
@@ -57,12 +53,8 @@ async def lose_disk(cluster, victim):
 
 @pytest.mark.ci
 @pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
-async def test_a_wiped_node_does_not_elect_a_lagging_node_of_a_release(tmp_path, tmp_path_factory, request, engine):
-    old = program_at(RELEASES[RELEASE], tmp_path_factory, ".")
-    if engine == ClusterEngine.HASHICORP:
-        request.getfixturevalue("go_programs")
-        build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")
-    cluster = cluster_of(old / "src", 3, tmp_path, engine)
+async def test_a_wiped_node_does_not_elect_a_lagging_node_of_a_release(tmp_path, previous_sources, engine):
+    cluster = cluster_of(previous_sources, 3, tmp_path, engine)
     leader, wiped, lagging = cluster.nodes
     wiped.program = SOURCES
     acknowledged = list(range(1, 21))

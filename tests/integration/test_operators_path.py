@@ -176,8 +176,9 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        printed = self.operator.run(block_with("upgrade.md", "cluster upgrade").text)
-        assert re.search(rf"level {NEWEST_LIBRARY_LEVEL}\.{NEWEST_LEVEL} is (already )?in force", printed)
+        status = block_with("upgrade.md", "cluster status").text
+        newest = f"feature level {NEWEST_LIBRARY_LEVEL}.{NEWEST_LEVEL};"
+        until(lambda: newest in self.operator.run(status), "the level rises")
 
     def add_exporters_and_fix(self):
         with self.trader.trading("exporters and FIX"):

@@ -11,7 +11,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine import BUY, SELL, ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from tiers import nightly
@@ -19,7 +19,7 @@ from tiers import nightly
 pytestmark = [pytest.mark.ci, pytest.mark.skipif(not shutil.which("go"), reason="Go is not installed")]
 
 
-@pytest.fixture(params=["today", *nightly(releases_since("0.9.0"))])
+@pytest.fixture(params=["today", *nightly([PREVIOUS])])
 def program(request, tmp_path, tmp_path_factory):
     """The program of a release, generated from its own protocol, has to keep working too."""
     checkout = ROOT

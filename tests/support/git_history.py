@@ -23,6 +23,8 @@ RELEASES = {
     "0.10.0": "39371965",
     "0.11.0": "9b916f8f",
 }
+#: The only release whose programs may run beside today's.
+PREVIOUS = list(RELEASES)[-1]
 
 
 def releases_since(version):

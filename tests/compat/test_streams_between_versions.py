@@ -1,4 +1,4 @@
-"""Gateways of a release serve today's nodes below and at the newest level, and today's serve its nodes."""
+"""Gateways of the previous release stream from today's nodes at both levels, and today's from its nodes."""
 
 import asyncio
 import json
@@ -10,47 +10,19 @@ from exchange_under_test import COMMAND, TIMEOUT_S
 from running_gateway import LIMIT, Trader
 from websockets.asyncio.client import connect
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
-from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.contracts.levels import min_levels
 from matchengine.venue.exchange_machine import RecordedExchange
-from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
-#: The newest feature level of each release; 5.8 is the last one without deadlines.
-LEVELS = {
-    "0.4.0": Levels(5, 8),
-    "0.5.0": Levels(6, 9),
-    "0.6.0": Levels(7, 10),
-    "0.7.0": Levels(7, 11),
-    "0.8.0": Levels(7, 11),
-    "0.9.0": Levels(7, 12),
-    "0.10.0": Levels(8, 13),
-    "0.11.0": Levels(9, 14),
-}
-NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
-
 
 @pytest.fixture
-def released(tmp_path_factory, release):
-    """The command of the release."""
-    return command_of(program_at(RELEASES[release], tmp_path_factory))
-
-
-async def raise_level(deployment, level):
-    (address,) = deployment.addresses
-    channels = Channels(deployment.operator_tls)
-    try:
-        admin = Admin(channels)
-        await admin.upgrade(address, level)
-        active = (await admin.try_status(address)).active_levels
-        assert Levels(active.library, active.machine) == level
-    finally:
-        await channels.close()
+def released(tmp_path_factory):
+    """The command of the previous release."""
+    return command_of(program_at(RELEASES[PREVIOUS], tmp_path_factory))
 
 
 class Clients:
@@ -108,33 +80,20 @@ async def gateways(deployment, program):
             yield Clients(bot, depth, events, alice)
 
 
-async def trade_at_each_level(deployment, clients):
-    await clients.trade(10)
-    _, *higher_levels = dict.fromkeys([*LEVELS.values(), NEWEST_LEVEL])
-    for price, level in enumerate(higher_levels, start=11):
-        await raise_level(deployment, level)
-        await clients.trade(price)
-
-
-@pytest.mark.parametrize("release", nightly_but_last(releases_since("0.4.0")))
-async def test_released_gateways_serve_todays_node_at_each_level(tmp_path, released):
-    async with deployed_node(tmp_path, COMMAND, f"--feature-level {LEVELS['0.4.0']}") as deployment:
+async def test_released_gateways_keep_their_streams_while_todays_node_raises_the_level(tmp_path, released):
+    async with deployed_node(tmp_path, COMMAND, f"--feature-level {min_levels(RecordedExchange())}") as deployment:
         async with gateways(deployment, released) as clients:
-            await trade_at_each_level(deployment, clients)
+            await clients.trade(10)
+            channels = Channels(deployment.operator_tls)
+            try:
+                assert (await Admin(channels).upgrade(*deployment.addresses)).index
+            finally:
+                await channels.close()
+            await clients.trade(11)
         async with gateways(deployment, released) as clients:
-            await clients.trade(20)
+            await clients.trade(12)
 
 
-@pytest.mark.nightly
-async def test_todays_gateways_follow_each_raise_of_the_level(tmp_path):
-    async with (
-        deployed_node(tmp_path, COMMAND, f"--feature-level {LEVELS['0.4.0']}") as deployment,
-        gateways(deployment, COMMAND) as clients,
-    ):
-        await trade_at_each_level(deployment, clients)
-
-
-@pytest.mark.parametrize("release", nightly_but_last(releases_since(OLDEST_RELEASE)))
 async def test_todays_gateways_serve_a_released_node(tmp_path, released):
     async with deployed_node(tmp_path, released) as deployment, gateways(deployment, COMMAND) as clients:
         await clients.trade(10)
