@@ -186,9 +186,9 @@ class WrongClusterError(MatchEngineError):
 
 
 class NodeTooOldError(MatchEngineError):
-    """The nodes run a release that this client no longer works with; the message names one of them.
+    """The nodes' release, or their feature level, is too old for this client; the message gives the step to take.
 
-    Upgrade the nodes.  If the error ends an open session, its commands in flight may or may not have taken effect.
+    If the error ends an open session, its commands in flight may or may not have taken effect.
     """
 
 

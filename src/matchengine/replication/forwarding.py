@@ -177,8 +177,6 @@ class Forwarder:
                     request, timeout=TIMEOUT_S + transfer_s(MAX_UNARY_BYTES)
                 )
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                raise NotLeaderError(why=f"the leader at {leader} is too old to take forwarded commands") from error
             raise error_of(error) from error
         return response
 

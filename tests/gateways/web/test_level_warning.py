@@ -7,7 +7,7 @@ import pytest
 from async_waiting import until
 from matchengine.gateways.web.desk import cluster_watch
 from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity
-from matchengine.replication.client.nodes.version_window import OLDEST_LIBRARY_LEVEL
+from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
 from matchengine.v1.cluster_pb2 import FeatureLevels, StatusResponse
 
 
@@ -26,7 +26,7 @@ async def test_the_warning_at_a_node_that(fields, warnings, monkeypatch, caplog)
 
     async def try_status(_channels, address, *_):
         asked.append(address)
-        return StatusResponse(newest_levels=FeatureLevels(library=OLDEST_LIBRARY_LEVEL), **fields)
+        return StatusResponse(newest_levels=FeatureLevels(library=MIN_LIBRARY_LEVEL), **fields)
 
     monkeypatch.setattr(Channels, "try_status", try_status)
     monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0.001)

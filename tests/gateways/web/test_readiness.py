@@ -12,7 +12,7 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.auth.directory import CredentialsError
 from matchengine.replication.client.commands.session import ClientSession
-from matchengine.replication.client.nodes.version_window import OLDEST_LIBRARY_LEVEL
+from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
 from matchengine.util import monitoring_port
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
@@ -26,7 +26,7 @@ class Follower(ClusterServicer):
 
     def __init__(self, address, leader):
         self._status = StatusResponse(id="b", address=address, role="follower", leader_id="a", leader_address=leader)
-        self._status.newest_levels.library = OLDEST_LIBRARY_LEVEL
+        self._status.newest_levels.library = MIN_LIBRARY_LEVEL
 
     async def Status(self, _request, _context):
         return self._status

@@ -77,7 +77,6 @@ class MemoryCluster:
         self.knows_slices = True
         self.cut = lambda node, position: False
         self.sent = []
-        self.takes_further = lambda node: True
         #: The node and the number of commands of each request.
         self.batches = []
         self.keep_alives = asyncio.Queue()
@@ -177,7 +176,6 @@ class FaultyStream:
         if request is not grpc.aio.EOF:
             request.takes_bundles = False  # the faults are those of single responses
             request.slices &= self.cluster.knows_slices
-            request.takes_further &= self.cluster.takes_further(self.node)
             self.cluster.batches.append((self.node, 1 + len(request.further)))
         return request
 

@@ -66,8 +66,7 @@ async def test_after_an_outage_only_a_window_of_commands_that_were_given_up_is_e
     assert cluster.recorder.commands == [*COMMANDS[:64], b"last"]
 
 
-@pytest.mark.parametrize("is_successor_old", [False, True])
-async def test_commands_that_are_answered_in_part_continue_at_the_next_leader(cluster, client, is_successor_old):
+async def test_commands_that_are_answered_in_part_continue_at_the_next_leader(cluster, client):
     first, successor = cluster.nodes
 
     def cut(node, position):
@@ -77,11 +76,10 @@ async def test_commands_that_are_answered_in_part_continue_at_the_next_leader(cl
         return is_cut
 
     cluster.cut = cut
-    cluster.takes_further = lambda node: node is first or not is_successor_old
     await apply_all(cluster, client, COMMANDS[:140])
     cluster.recorder.commands.clear()
     await apply_all(cluster, client, COMMANDS[:3])
-    assert cluster.batches[-1] == (successor, 1 if is_successor_old else 3)
+    assert cluster.batches[-1] == (successor, 3)
 
 
 async def test_a_command_that_is_given_up_before_its_batch_is_dropped(cluster, client):

@@ -79,15 +79,6 @@ async def test_queries_that_a_response_lacks_go_singly_and_at_once_unless_they_w
     await nodes.expect(b"f", b"g")
 
 
-async def test_queries_that_an_older_node_ignores_are_sent_singly(nodes):
-    callers = nodes.ask(b"a", b"b", b"c")
-    response = await nodes.expect(b"a", b"b", b"c")
-    response.set_result(QueryResponse(answer=b"A"))
-    for query in (b"b", b"c"):
-        (await nodes.expect(query)).set_result(QueryResponse(answer=query.upper()))
-    assert await asyncio.gather(*callers) == [b"A", b"B", b"C"]
-
-
 async def test_a_refused_request_fails_only_the_query_at_fault(nodes):
     bad, good = nodes.ask(b"bad", b"good")
     (await nodes.expect(b"bad", b"good")).set_exception(RefusedError("no such key"))
@@ -143,16 +134,3 @@ async def test_a_request_that_a_closed_channel_cancels_ends_its_callers_and_hold
     assert set(map(type, await asyncio.gather(*callers, return_exceptions=True))) == {StoppedError}
     nodes.ask(b"c", b"d")
     await nodes.expect(b"c", b"d")
-
-
-async def test_after_an_older_node_queries_go_singly_for_a_while(nodes, monkeypatch):
-    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", LONG_S)
-    nodes.ask(b"a", b"b")
-    (await nodes.expect(b"a", b"b")).set_result(QueryResponse(answer=b"A"))
-    await nodes.expect(b"b")
-    nodes.ask(b"c", b"d")
-    await nodes.expect(b"c")
-    await nodes.expect(b"d")
-    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", 0)
-    nodes.ask(b"e", b"f")
-    await nodes.expect(b"e", b"f")

@@ -554,7 +554,7 @@ LONG = b"a command whose answer has many slices"
 
 
 async def test_an_answer_in_slices_is_put_together(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+    async with memory_cluster(1) as cluster, Client(addresses(cluster), window=1) as client:
         assert await send_all(client, [LONG, b"x", LONG]) == [b"did " + LONG, b"did x", b"did " + LONG]
         assert len(cluster.sent) == 9 + 1 + 9
 

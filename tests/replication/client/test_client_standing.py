@@ -425,8 +425,7 @@ def upgrade(answer, *arguments):
 
     async def scripted(_addresses, _tls, call):
         server = grpc.aio.server()
-        if answer is not None:
-            add_ClusterServicer_to_server(leader, server)
+        add_ClusterServicer_to_server(leader, server)
         port = server.add_insecure_port("127.0.0.1:0")
         await server.start()
         channels = Channels()
@@ -483,7 +482,6 @@ NOT_LEADER = failure_metadata(FailureReason.NOT_LEADER)
     ("answer", "code", "words"),
     [
         ((grpc.StatusCode.FAILED_PRECONDITION, "no:\n  nodeB did not answer"), 1, "no:\n  nodeB did not answer"),
-        (None, 1, "runs a version that has no feature levels; upgrade that node first"),
         ((grpc.StatusCode.UNKNOWN, "leadership lost"), 3, "may still be raised: leadership lost"),
         ((grpc.StatusCode.UNAVAILABLE, "node is not the leader", NOT_LEADER), 3, "node is not the leader"),
         ((grpc.StatusCode.UNAVAILABLE, "failed to connect to all addresses"), 3, "does not answer"),

@@ -13,6 +13,7 @@ from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.client.commands.sessionless import SessionlessCall, execute_batch, until_answered
 from matchengine.replication.client.commands.window import BATCH_ROOM
 from matchengine.replication.forwarding import Forwarder
+from matchengine.replication.sessions.costs import BACKLOG_S
 from matchengine.util.link_timeout import transfer_s
 from matchengine.v1 import machine_pb2 as pb
 from shifted_loop import on_shifted_loop
@@ -100,13 +101,13 @@ async def test_the_calls_in_flight_cross_a_slow_link_within_the_default_timeout(
     assert transfer_s(most_bytes) < TIMEOUT_S
 
 
-async def test_a_follower_forwards_no_more_commands_than_the_window_of_an_older_leader(monkeypatch):
+async def test_a_follower_forwards_no_more_commands_than_the_window_of_the_leader(monkeypatch):
     sizes = []
 
     async def forward(_self, make_request):
         sizes.append(1 + len(make_request().further))
         await asyncio.sleep(0)
-        return pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], window=100)
+        return pb.ExecuteResponse(results=[pb.ExecuteResult()] * sizes[-1], execute_s=BACKLOG_S / 100)
 
     forwarder = forwarder_of(monkeypatch, forward)
     await asyncio.gather(*(forwarder.execute(pb.ExecuteRequest()) for _ in range(300)))

@@ -15,8 +15,10 @@ from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.nodes import batching_channel
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE, is_too_old
+from matchengine.replication.client.nodes.version_window import is_too_old
+from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
 from matchengine.replication.host import host
+from matchengine.replication.server.cluster import ClusterService
 from matchengine.v1 import cluster_pb2 as pb
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
 from matchengine.v1.exchange_pb2 import TradesResponse
@@ -28,12 +30,12 @@ LEADER = pb.SERVER_ROLE_LEADER
 
 
 class OldNode(ClusterServicer, FeedsServicer):
-    """As a node of 0.3.0, it has a status and feeds, and no shared reads.  It leads unless it has a ``leader``."""
+    """It has a status and feeds, and no shared reads.  It leads unless it has a ``leader``."""
 
     def __init__(self, leader):
         self.status = pb.StatusResponse(
             server_role=pb.SERVER_ROLE_FOLLOWER if leader else LEADER,
-            newest_levels={"library": 4, "machine": 7},
+            newest_levels={"library": MIN_LIBRARY_LEVEL - 1},
             cluster_id=leader.cluster_id if leader else "a" * 16,
             leader_id="a",
             leader_address=leader.config.address if leader else "",
@@ -62,20 +64,16 @@ async def old_node(leader=None):
 
 
 def refusal_of(address):
-    return pytest.raises(NodeTooOldError, match=f"{address} is too old.* upgrade the nodes")
-
-
-def test_the_window_keeps_every_release_that_released_clients_work_with():
-    assert OLDEST_RELEASE == "0.4.0"
+    return pytest.raises(NodeTooOldError, match=f"{address} is too old.* stop all nodes, and start this version")
 
 
 @pytest.mark.parametrize(
     ("status", "is_refused"),
     [
         pytest.param({"role": "leader"}, True, id="0.1.0"),
-        pytest.param({"server_role": LEADER, "newest_levels": {"library": 4, "machine": 99}}, True, id="0.3.0"),
-        pytest.param({"server_role": LEADER, "newest_levels": {"library": 5}}, False, id="a user's machine on 0.4.0"),
-        pytest.param({"server_role": LEADER, "newest_levels": {"library": 6}, "active_levels": {}}, False, id="at 0.0"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 8, "machine": 99}}, True, id="0.10.0"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 9}}, False, id="a user's machine"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 9}, "active_levels": {}}, False, id="at 0.0"),
         pytest.param({"server_role": LEADER}, False, id="without sessions"),
     ],
 )
@@ -88,6 +86,39 @@ async def test_no_session_is_opened_at_an_old_leader(kind):
     async with old_node() as address:
         with refusal_of(address):
             await kind([*free_addresses(1), address], timeout_s=NEVER_S).__aenter__()
+
+
+def report_low_level(monkeypatch, while_):
+    """The nodes report an active level below the minimum as long as ``while_()``."""
+    real_status = ClusterService.Status
+
+    async def status(service, request, context):
+        response = await real_status(service, request, context)
+        if while_():
+            response.active_levels.library = MIN_LIBRARY_LEVEL - 1
+        return response
+
+    monkeypatch.setattr(ClusterService, "Status", status)
+
+
+async def test_a_cluster_that_was_never_raised_keeps_no_session_until_it_is(memory_cluster, monkeypatch):
+    is_raised = False
+    report_low_level(monkeypatch, lambda: not is_raised)
+    async with memory_cluster(2) as cluster:
+        client = Client(cluster.nodes[1].address, timeout_s=NEVER_S)
+        for call in (client.open, lambda: client.apply(b"x")):
+            with pytest.raises(NodeTooOldError, match=r"library level 8.* `matchengine cluster upgrade`"):
+                await call()
+        assert (len(cluster.machine), cluster.recorder.commands) == (0, [])
+        is_raised = True
+        async with client:
+            assert await client.apply(b"x") == b"did x"
+
+
+async def test_a_leader_that_reaches_the_minimum_before_its_first_session_is_used(memory_cluster, monkeypatch):
+    report_low_level(monkeypatch, lambda: len(cluster.machine) == 0)
+    async with memory_cluster(1) as cluster, Client(cluster.nodes[0].address) as client:
+        assert await client.apply(b"x") == b"did x"
 
 
 @pytest.mark.parametrize(

@@ -34,11 +34,6 @@ RETURN_S = (0, 0, 0.1, 0.3)
 RETRY_S = 0.05
 
 
-def is_older(process):
-    """Whether it stands for a release that ignores further commands and queries."""
-    return process.number % 4 == 3
-
-
 # --- commands ------------------------------------------------------------------------------
 
 
@@ -49,7 +44,6 @@ class SimulatedBatchingStream(BatchingStream):
         self._client = client
         self._session = session
         self._window = session.window
-        self._takes_further = False
         self._queue = session.driver.commands
         self._count = client.context.count
         self._is_cancelled = False
@@ -72,7 +66,9 @@ class SimulatedBatchingStream(BatchingStream):
         while not self._is_cancelled and (numbered := self._queue.next_to_write()):
             request = self._request(numbered)
             self._count("further commands", len(request.further))
-            self._count("gathered commands sent again", request.command in self._client.gathered)
+            self._count(
+                "gathered commands sent again", len(self._client.gathered & {request.command, *request.further})
+            )
             self._client.gathered.update(request.further)
             self._connection.to_server(self._server.receive, request)
 
@@ -105,9 +101,6 @@ class ServerEnd:
         process.coroutines.start(self._write_all(), caller)
 
     def receive(self, request):
-        if is_older(self._process):
-            request.ClearField("takes_further")
-            request.ClearField("further")
         self._requests.append(request)
         self._arrived.set()
 
@@ -179,7 +172,7 @@ async def serve_queries(services, request):
             raise RefusedError("no such query")
         return pickle.dumps((process.id, index, process.answer(int(query))))
 
-    if not request.further or is_older(process):
+    if not request.further:
         return QueryResponse(answer=answer(request.query))
 
     async def next_turn():

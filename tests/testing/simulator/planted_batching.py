@@ -4,7 +4,7 @@ from planting import F, Planted, around, edited, like, several
 
 from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.commands.failover import SessionDriver
-from matchengine.replication.client.commands.machine_commands import BatchedCommands
+from matchengine.replication.client.commands.machine_commands import BatchedCommands, BatchingStream
 from matchengine.replication.client.reads.queries import BatchedQueries, _Query
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.grouped_commands import GroupLimits
@@ -28,7 +28,7 @@ def repeat_second_half(original, driver):
 
     That happens a little later: two executions in a row mostly look like one to the callers.
     """
-    has_batches = getattr(driver._stream, "_takes_further", False)
+    has_batches = isinstance(driver._stream, BatchingStream)
     unanswered = [*driver.commands._queue][: driver.commands.in_flight] if has_batches else []
     for numbered in unanswered[(len(unanswered) + 1) // 2 :]:
         driver._stream._client.context.timeline.after(300 * MS, add_again, driver, numbered)

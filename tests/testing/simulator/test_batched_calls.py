@@ -1,8 +1,8 @@
 """Calls that travel together keep their promises through failovers, and bugs in their gathering are found.
 
 Many callers share two clients of the store, which run the library's own batching and session in simulated time.
-Some callers cancel or time out, and some nodes ignore batches, as older releases do.  Commands must execute in the
-order of their calls, and never after their caller was told that they were not sent.
+Some callers cancel or time out.  Commands must execute in the order of their calls, and never after their caller was
+told that they were not sent.
 
 Two planted bugs must also be found from the callers' history alone: a partly repeated batch, and a read that joins a
 request too late.
@@ -19,7 +19,6 @@ from planting import around, nothing, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import KEYS, StoreWorkload
 
-from matchengine.replication.client.reads import queries as batched_queries
 from matchengine.replication.server import applied_commands
 from matchengine.testing.simulator import Plan, operators, run
 from matchengine.testing.simulator.rules import RULES
@@ -55,7 +54,6 @@ def batching_clients(monkeypatch):
     monkeypatch.setattr(applied_commands, "SLICE_BYTES", SLICE_BYTES)
     monkeypatch.setattr(applied_commands, "slices", partial(applied_commands.slices, size=SLICE_BYTES))
     monkeypatch.setattr(operators, "_RAISED_US", SECOND)  # batches need a feature level, and a run is short
-    monkeypatch.setattr(batched_queries, "_UNBATCHED_S", 0)  # or one older node would end the gathering of a run
     yield
     end_loop()
 

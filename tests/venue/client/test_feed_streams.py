@@ -58,7 +58,6 @@ def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
         return True
 
     monkeypatch.setattr(subscription, "confirm_cluster", confirm)
-    monkeypatch.setattr(feeds, "notice_upgrade", confirm)
 
 
 async def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:

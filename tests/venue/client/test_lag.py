@@ -137,8 +137,7 @@ async def follow(monkeypatch):
     monkeypatch.setattr(subscription, "confirm_cluster", AsyncMock(return_value=True))
     for stub in ("FeedsStub", "JournalStub"):
         monkeypatch.setattr(feeds, stub, lambda node: node)
-    for check in ("_require_history", "notice_upgrade"):
-        monkeypatch.setattr(feeds, check, lambda *_: asyncio.sleep(0))
+    monkeypatch.setattr(feeds, "_require_history", lambda *_: asyncio.sleep(0))
     started = []
 
     def start(feed, *nodes, must_keep_up=True, work_s=0):

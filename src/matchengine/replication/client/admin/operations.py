@@ -61,7 +61,7 @@ class Admin:
     async def upgrade(self, leader: str, levels: Levels | None = None, *, dry_run: bool = False) -> UpgradeResponse:
         """Raise the cluster's feature levels to ``levels``, or to the highest that all members can execute.
 
-        RefusedError lists the members that cannot, or that did not answer, or says that the leader is too old.
+        RefusedError lists the members that cannot, or that did not answer.
         """
         request = UpgradeRequest(dry_run=dry_run)
         if levels is not None:
@@ -75,15 +75,8 @@ class Admin:
         return response
 
     async def trace(self, leader: str) -> TraceResponse:
-        """Time each stage of replicating an entry that has no effect; RefusedError if the leader is too old."""
-        try:
-            response: TraceResponse = await ClusterStub(self._channels.get(leader)).Trace(
-                TraceRequest(), timeout=_CHANGE_S
-            )
-        except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                raise RefusedError(f"{leader} traces no entries; upgrade that node first") from error
-            raise
+        """Time each stage of replicating an entry that has no effect."""
+        response: TraceResponse = await ClusterStub(self._channels.get(leader)).Trace(TraceRequest(), timeout=_CHANGE_S)
         return response
 
     async def backup(self, address: str) -> AsyncIterator[bytes]:
@@ -92,8 +85,6 @@ class Admin:
             async for part in ClusterStub(self._channels.get(address)).Backup(BackupRequest()):
                 yield part.data
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                raise RefusedError(f"{address} makes no backups; upgrade that node first") from error
             if error.code() in _REFUSALS:
                 raise RefusedError(str(error.details())) from error
             raise MatchEngineError(f"no backup from {address}: {failure_text('it', error)}") from error
@@ -238,10 +229,6 @@ class Admin:
 
 def _upgrade_error(leader: str, error: grpc.aio.AioRpcError) -> MatchEngineError:
     text = failure_text(leader, error)
-    if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-        return RefusedError(
-            f"the leader at {leader} runs a version that has no feature levels; upgrade that node first"
-        )
     if error.code() in _REFUSALS:
         return RefusedError(text)
     if error.code() in (grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED):

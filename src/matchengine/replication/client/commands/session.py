@@ -33,6 +33,7 @@ import grpc
 
 from matchengine.errors import (
     MatchEngineError,
+    NodeTooOldError,
     NoLeaderError,
     RefusedError,
     SessionClosedError,
@@ -255,7 +256,7 @@ class ClientSession[C, A]:
                 await self.ask_leader(lambda leader: self._nodes.meet(leader, left_s))
             if self.before_commands is not None:
                 await self.before_commands()
-        except WrongClusterError:
+        except WrongClusterError, NodeTooOldError:
             self._stop()
             await self._close_unused_sessions()
             raise
