@@ -18,9 +18,12 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
+from matchengine.replication.client.client import MachineWire
 from matchengine.replication.client.commands import failover
 from matchengine.replication.client.commands.command_queue import CommandQueue
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
+from matchengine.replication.client.commands.session import SessionState
+from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.client.nodes import grpc_calls as calls
 from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.client.nodes.connecting import parse_addresses
@@ -215,8 +218,8 @@ async def test_two_that_open_a_client_at_once_share_its_session(memory_cluster):
 async def test_an_opening_that_failed_at_the_last_moment_is_made_good_and_kept_alive(memory_cluster, monkeypatch):
     monkeypatch.setattr(failover, "KEEP_ALIVE_S", 0.01)
     async with memory_cluster(1) as cluster:
-        client = Client(addresses(cluster))
-        client.session.before_commands = AsyncMock(side_effect=[NoLeaderError(), NoLeaderError(), None])
+        last_step = AsyncMock(side_effect=[NoLeaderError(), NoLeaderError(), None])
+        client = SessionClient(MachineWire(), addresses(cluster), before_commands=last_step)
         for _ in range(2):
             with pytest.raises(NoLeaderError):
                 await client.open()
@@ -620,6 +623,7 @@ async def test_the_time_allowed_is_for_each_slice(monkeypatch, how):
 
     monkeypatch.setattr(client.session, "until_open", AsyncMock())
     monkeypatch.setattr(client.session.driver, "add", lambda _command, ticket: listeners.append(ticket._heard))
+    client.session.state = SessionState.OPEN
     client.session.conversing(on=True)
     task = asyncio.create_task(consume())
     await loop.passes(1)

@@ -65,7 +65,7 @@ class IdClient(SimulatedClient):
         self._client = client = self.product(calls.driver.known_addresses, window=self._chance.choice((4, 64)))
         client.channels = self._new_channels()
         session = client.session
-        session.is_self_renewing = False
+        session._is_self_renewing = False
         session._loop = self.loop
         session._opening.has_succeeded = True  # the simulated client opens the session
         session.state = SessionState.OPEN

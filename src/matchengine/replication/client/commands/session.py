@@ -12,10 +12,12 @@ may or may not have been executed.
     CONNECTING  the attempt fails, or nobody waits for it any more   IDLE
     MEETING     the leader has answered the client's first queries   OPEN
     MEETING     one of those queries fails                           IDLE
-    OPEN        the cluster or the client ends the session           ENDED
-    ENDED       a command or :meth:`ClientSession.renew` renews it   OPEN
+    OPEN        the cluster or the client ends the session           Ended
+    Ended       a command or :meth:`ClientSession.renew` renews it   OPEN
     any         the client is closed                                 CLOSED
     CLOSED      a client that was never used is opened               IDLE
+
+A session can also end while it opens.  If the attempt fails for that reason, the next state is IDLE.
 
 Rule of this file.  No command gets a sequence number before the first session is open.  So a call that gives up before
 then has no effect, and a failed attempt to open can start over.
@@ -24,6 +26,7 @@ then has no effect, and a failed attempt to open can start over.
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 from enum import Enum, auto
 from math import inf
 from typing import Any, Final
@@ -83,8 +86,20 @@ class SessionState(Enum):
     CONNECTING = auto()
     MEETING = auto()
     OPEN = auto()
-    ENDED = auto()
     CLOSED = auto()
+
+
+#: The states before the first session is open.
+NOT_YET_OPEN: Final = (SessionState.IDLE, SessionState.CONNECTING, SessionState.MEETING)
+
+
+@dataclass(slots=True)
+class Ended:
+    """The state of a session that has ended with ``error``, until a new one begins."""
+
+    error: MatchEngineError
+    #: Whether the error is a rollback of which no caller has been told yet.
+    owes_news: bool
 
 
 class ClientSession[C, A]:
@@ -93,6 +108,16 @@ class ClientSession[C, A]:
     ``watch``, if set, is called after every write of commands to the stream, and after every response from it.
     ``new_stream`` opens a stream to the node at an address.  The first command opens the session, unless :meth:`open`
     has done so.
+
+    With ``is_self_renewing``, the next command opens a new session after this one has ended, unless an operator has
+    closed it.  Unanswered commands are never resent in the new session.
+
+    With ``reports_gaps``, the next :meth:`submit` raises the session's error if the session ended with the last
+    submitted command unanswered.  The caller may not have checked that command's future yet, and would otherwise
+    continue in the new session unaware of the gap.
+
+    ``before_commands`` is the last step of opening.  It must enforce its own timeout, and no command is sent until it
+    has succeeded.
     """
 
     def __init__(
@@ -104,24 +129,20 @@ class ClientSession[C, A]:
         window: int,
         new_stream: NewStream,
         timeout_s: float = TIMEOUT_S,
+        is_self_renewing: bool = False,
+        reports_gaps: bool = False,
+        before_commands: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         if not 1 <= window <= 512:
             raise ValueError(f"window: {window} is not from 1 to 512")
         self.watch: Callable[[], None] | None = None
-        #: Whether the next command opens a new session after this one has ended with an error that ``_allows_renewal``
-        #: accepts.  Unanswered commands are never resent in the new session.
-        self.is_self_renewing = False
-        #: Whether the next :meth:`submit` raises the session's error if the session ended with the last submitted
-        #: command unanswered.  The caller may not have checked that command's future yet, and would otherwise continue
-        #: in the new session unaware of the gap.
-        self.reports_gaps = False
-        #: The owner's hook for the last step of opening.  It must enforce its own timeout, and no command is sent until
-        #: it has succeeded.
-        self.before_commands: Callable[[], Awaitable[None]] | None = None
         #: Why the last stream failed.  Only streams that take time to open, such as binary order entry, set this.
         self.stream_failure = ""
         self.wire = wire
-        self.state = SessionState.IDLE
+        self.state: SessionState | Ended = SessionState.IDLE
+        self._is_self_renewing = is_self_renewing
+        self._reports_gaps = reports_gaps
+        self._before_commands = before_commands
         self._nodes = nodes
         self._new_stream = new_stream
         self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
@@ -131,10 +152,6 @@ class ClientSession[C, A]:
         self._slots = Slots(window, lambda: self.streams)
         self._unary_calls = UnaryCalls(self, self._calls)
         self._opening = Opening(self._open)
-        #: Why the session has ended, until a new one begins.
-        self._failure: MatchEngineError | None = None
-        #: Whether that was a rollback of which no caller has been told yet.
-        self._owes_news = False
         #: For ``reports_gaps``: the last submitted command while it has no answer, and the error that it got instead.
         self._last_submitted: Ticket[A] | None = None
         self._gap: MatchEngineError | None = None
@@ -175,17 +192,12 @@ class ClientSession[C, A]:
     @property
     def has_stream(self) -> bool:
         """Whether a stream to the leader is ready for commands."""
-        return self._has_leader.is_set() and self._failure is None
-
-    @property
-    def is_open(self) -> bool:
-        """Whether the session was opened successfully.  It may have ended since."""
-        return self._opening.has_succeeded
+        return self.state is SessionState.OPEN and self._has_leader.is_set()
 
     @property
     def is_needed(self) -> bool:
         """Whether the session has opened, a call has ever been registered, or a caller is waiting for the opening."""
-        return self.is_open or self._has_had_calls or self._opening.has_waiters
+        return self._opening.has_succeeded or self._has_had_calls or self._opening.has_waiters
 
     # --- opening and closing ---------------------------------------------------------------
 
@@ -254,8 +266,8 @@ class ClientSession[C, A]:
                 self._enter(SessionState.MEETING)
                 left_s = max(deadline_s - loop.time(), ATTEMPT_S)
                 await self.ask_leader(lambda leader: self._nodes.meet(leader, left_s))
-            if self.before_commands is not None:
-                await self.before_commands()
+            if self._before_commands is not None:
+                await self._before_commands()
         except WrongClusterError, NodeTooOldError:
             self._stop()
             await self._close_unused_sessions()
@@ -263,9 +275,10 @@ class ClientSession[C, A]:
         except BaseException:
             self._stop()
             raise
-        self._enter(SessionState.OPEN if self._failure is None else SessionState.ENDED)
+        if self.state is SessionState.MEETING:
+            self.state = SessionState.OPEN
 
-    def _enter(self, state: SessionState) -> None:
+    def _enter(self, state: SessionState | Ended) -> None:
         """Go to the next state, unless the client was closed meanwhile."""
         if self.state is not SessionState.CLOSED:
             self.state = state
@@ -293,7 +306,6 @@ class ClientSession[C, A]:
         """Mark the client as open without opening a session at the cluster; every command then raises ``reason``."""
         self._begin_open()
         self._opening.has_succeeded = True
-        self.state = SessionState.OPEN
         self.driver.end(reason)
 
     def begin_call(self) -> None:
@@ -329,44 +341,45 @@ class ClientSession[C, A]:
 
         Later commands wait for the new session, as they do for a new leader.
         """
-        was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
-        is_renewable = isinstance(self._failure, SessionExpiredError) or was_renewal_refused
         self._gap = None
-        if self.state is SessionState.ENDED and is_renewable:
+        if not (isinstance(self.state, Ended) and self._opening.has_succeeded):
+            return
+        error = self.state.error
+        was_renewal_refused = isinstance(error, SessionRefusedError) and self.streams and not self.session_id
+        if isinstance(error, SessionExpiredError) or was_renewal_refused:
             self.begin_call()
-            self._begin_anew()
             self.state = SessionState.OPEN
+            self._begin_anew()
 
     def _begin_anew(self) -> None:
-        self._failure = None
-        self._owes_news = False
         self._has_leader.clear()
         self.driver.commands = CommandQueue()
         self.driver.begin()
 
     def _renew_or_raise(self) -> None:
         """If the session has ended, begin a new one where that is allowed, and otherwise raise the reason."""
-        if self._failure is None:
-            return
-        if self._owes_news:
-            self._owes_news = False
-            raise self._failure
+        if isinstance(self.state, Ended) and self._may_renew(self.state):
+            logger.warning("the session has ended, and a new one is opened: %(why)s", {"why": self.state.error})
+            self._calls.replaced_id = self.session_id or self._calls.replaced_id
+            self.state = SessionState.OPEN
+            self._begin_anew()
+        else:
+            self._raise_if_over()
+
+    def _may_renew(self, ended: Ended) -> bool:
         was_open = bool(self.streams)
-        if not (self.is_self_renewing and was_open and _allows_renewal(self._failure)):
-            raise self._failure
-        logger.warning("the session has ended, and a new one is opened: %(why)s", {"why": self._failure})
-        self._calls.replaced_id = self.session_id or self._calls.replaced_id
-        self._begin_anew()
-        self.state = SessionState.OPEN
+        return self._is_self_renewing and was_open and not ended.owes_news and _allows_renewal(ended.error)
 
     async def _until_connected(self) -> None:
         await self._has_leader.wait()
-        self._raise_failure()
+        self._raise_if_over()
 
-    def _raise_failure(self) -> None:
-        if self._failure is not None:
-            self._owes_news = False
-            raise self._failure
+    def _raise_if_over(self) -> None:
+        if isinstance(self.state, Ended):
+            self.state.owes_news = False
+            raise self.state.error
+        if self.state is SessionState.CLOSED:
+            raise StoppedError("the client was closed")
 
     # --- commands --------------------------------------------------------------------------
 
@@ -386,7 +399,7 @@ class ClientSession[C, A]:
                 gap, self._gap = self._gap, None
                 raise gap
             ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), heard, keeps=keeps)
-            if self.reports_gaps:
+            if self._reports_gaps:
                 self._last_submitted = ticket
             self.driver.add(command, ticket)
             return ticket
@@ -469,7 +482,7 @@ class ClientSession[C, A]:
                     await asyncio.sleep(0)  # earlier callers have been woken, but have not run yet
             finally:
                 self._waiting_in_line -= 1
-            self._raise_failure()
+            self._raise_if_over()
         if deadline_s < inf:
             self._slots.require_time(deadline_s, self._calls.timeout_s)
 
@@ -531,13 +544,11 @@ class ClientSession[C, A]:
         is_unknown = isinstance(error, SessionExpiredError) and error.is_unexplained
         if is_unknown and self.acknowledged and self._calls.may_have_rolled_back:
             error = rolled_back("the cluster knows nothing of this session, so unless it expired long ago,")
-        self._failure = error
         is_anyone_waiting = any(not ticket.future.done() for ticket in tickets)
-        self._owes_news = isinstance(error, SessionRolledBackError) and not is_anyone_waiting
+        owes_news = isinstance(error, SessionRolledBackError) and not is_anyone_waiting
+        self._enter(Ended(error, owes_news))
         if self._last_submitted in tickets:
             self._gap = error
-        if self.state is SessionState.OPEN:
-            self.state = SessionState.ENDED
         self._unary_calls.cancel()
         for ticket in tickets:
             ticket.fail(error)

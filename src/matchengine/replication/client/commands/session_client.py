@@ -1,7 +1,7 @@
 """What all clients with a session have in common: their connections, their opening and closing, and their calls."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from math import inf
 from types import TracebackType
 from typing import Any, Self
@@ -11,7 +11,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.client.commands.grpc_stream import GrpcStream
-from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW, ClientSession, NewStream
+from matchengine.replication.client.commands.session import NOT_YET_OPEN, TIMEOUT_S, WINDOW, ClientSession, NewStream
 from matchengine.replication.client.commands.tickets import Wire
 from matchengine.replication.client.nodes.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.nodes.connecting import parse_addresses
@@ -25,7 +25,8 @@ class SessionClient[C, A]:
     It connects at its first call, or at once with ``async with`` or :meth:`open`, and again after a failure.
     ``addresses`` is ``"host:port,…"`` or a sequence; one reachable node is enough.  ``window`` limits the commands in
     flight.  ``timeout_s`` limits how long a call waits for a response, or for its next slice.  ``tls`` is the directory
-    of a certificate (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.
+    of a certificate (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.  For the last
+    three arguments see :class:`ClientSession`.
     """
 
     def __init__(
@@ -39,13 +40,24 @@ class SessionClient[C, A]:
         tls: TlsPath = "",
         new_stream: NewStream = GrpcStream,
         cluster: ClusterIdentity | None = None,
+        is_self_renewing: bool = False,
+        reports_gaps: bool = False,
+        before_commands: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         self.addresses = parse_addresses(addresses)
         self.timeout_s = timeout_s
         self.channels = Channels(tls, cluster=cluster)
         self.nodes = KnownNodes(self.addresses, self.channels)
         self.session = ClientSession(
-            wire, self.nodes, name=name, window=window, new_stream=new_stream, timeout_s=timeout_s
+            wire,
+            self.nodes,
+            name=name,
+            window=window,
+            new_stream=new_stream,
+            timeout_s=timeout_s,
+            is_self_renewing=is_self_renewing,
+            reports_gaps=reports_gaps,
+            before_commands=before_commands,
         )
 
     async def open(self) -> None:
@@ -85,7 +97,7 @@ class SessionClient[C, A]:
         """Wait for room in the window, queue one command, and return a future for its response."""
         self.check(command)
         # Room in the window comes with the responses, but the first session may never come.
-        timeout_s = inf if self.session.is_open else self.timeout_s
+        timeout_s = self.timeout_s if self.session.state in NOT_YET_OPEN else inf
         try:
             return await self._submit(command, None, keeps=True, timeout_s=timeout_s)
         except TimeoutError as error:
@@ -153,7 +165,7 @@ class SessionClient[C, A]:
         """The error for a timeout; ``hint`` says what may become of a command that was sent."""
         outcome = hint if is_sent else "the command was not sent, and has no effect"
         text = f"{timeout_text(timeout, self.timeout_s)}; {outcome}"
-        if not self.session.is_open:
+        if self.session.state in NOT_YET_OPEN:
             text += f"; no session was opened through {', '.join(self.addresses)}"
         if expired := self.channels.expired():
             text += f"; {expired}"
