@@ -7,7 +7,6 @@ import pytest
 
 from manual_scheduler import ManualScheduler
 from matchengine.replication.contracts.backend import Outcome
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS, Levels
 from matchengine.replication.contracts.state_machine import finish
 from matchengine.replication.ingress import order_connection
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -57,7 +56,7 @@ class Exchange:
             propose=lambda data, done: done(self.apply(data)),
             scheduler=ManualScheduler(lambda send: send()),
         )
-        self.apply(raise_levels_envelope(Levels(GROUPED_COMMANDS, 0)))
+        self.apply(raise_levels_envelope(self.machine.newest_levels))
         self.apply(open_envelope("lister", 1))
         self.apply(command_envelope(1, 1, 0, pack_instrument("ACME", "0.01", "1")))
 

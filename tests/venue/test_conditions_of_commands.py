@@ -3,7 +3,6 @@
 import pytest
 
 from matchengine import BUY, SELL
-from matchengine.exchange.codec import unpack_batch
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import CONDITIONS
 from matchengine.sync import ExchangeClient
@@ -71,17 +70,6 @@ def test_any_number_of_the_largest_commands_can_be_sent_at_once(client):
     orders = (STOP | {"text_id": f"{number:x>36}"} for number in range(MAX_BATCHED))
     reports = client.send([pb.Command(account=1, new_order=each, conditions={}) for each in orders])
     assert [(each.command, each.exec_type) for each in reports] == [(number, "0") for number in range(MAX_BATCHED)]
-
-
-def test_below_their_level_a_command_with_conditions_is_unknown():
-    command = pb.Command(account=1, cancel={"orig_cl_ord_id": 7}, conditions={"required_status": 1})
-    (sent,) = OrderWire().request(1, 1, 0, [command], 0).commands
-    # Older nodes do not know this field, so they find no command.
-    assert sent.WhichOneof("command") == "conditional"
-    (record,) = unpack_batch(pack_commands([sent], {"ACME": Instrument(1, "ACME", 2, 0, 1, 1)}.get, CONDITIONS - 1))
-    assert (record.type, record.conditions) == (0, None)
-    words = explain_rejection(command, "UNKNOWN_COMMAND", RejectionFacts(level=CONDITIONS - 1))
-    assert words.startswith("a condition needs machine level 8")
 
 
 @pytest.mark.parametrize("limit", ["max_orders", "max_stop_orders", "max_oco_pairs"])

@@ -11,6 +11,7 @@ from exchange_tools import instrument_batch
 from matchengine.errors import DataDirError, StorageError
 from matchengine.exchange.codec import CommandRecord, CommandType, OrdType, TimeInForce, pack_batch
 from matchengine.exchange.layout import KIND_TIME
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.keeper import run_now
 from matchengine.replication.raft.types import Entry, EntryType
@@ -39,7 +40,7 @@ class Life:
             self.exchange.restore(chunks)
         run_now(self.keeper.resume(index))
 
-    def apply(self, *indexes, later_ns=0, data=NOTHING, level=7):
+    def apply(self, *indexes, later_ns=0, data=NOTHING, level=NEWEST_LEVEL):
         for index in indexes:
             stamp = index * 10**9 + later_ns
             self.exchange.apply([Entry(index, 1, EntryType.COMMAND, data, appended_at=stamp, level=level)])

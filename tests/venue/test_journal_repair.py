@@ -20,7 +20,6 @@ from matchengine.errors import GapError, NothingNewError, StoppedError, StorageE
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.client.nodes.batching_channel import BatchingChannel
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.tools.audit import sources
 from matchengine.tools.audit.run import Audit
@@ -154,10 +153,9 @@ async def venue(nodes, monkeypatch):  # noqa: F811 - the fixture
 
 
 @on_each_backend
-@pytest.mark.parametrize("level", [None, Levels(0, 0)])
 @pytest.mark.ci
-async def test_a_restart_behind_a_snapshot_forgets_nothing(venue, level):
-    await venue.start("a", feature_level=level)
+async def test_a_restart_behind_a_snapshot_forgets_nothing(venue):
+    await venue.start("a")
     await venue.trade()
     await venue.snapshot()
     await venue.trade()

@@ -10,7 +10,6 @@ from matchengine.errors import NewerVersionError
 from matchengine.exchange.codec import unpack_answer
 from matchengine.exchange.gateway_sessions import SessionAction, SessionChange, pack_changes
 from matchengine.exchange.grants import pack_grants
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
     SessionCommand,
@@ -213,13 +212,6 @@ def test_a_sweep_costs_only_its_own_request_the_first_answer():
 def test_reads_wait_for_the_earliest_deadline_of_a_batch():
     requests = [Request([], deadline_ns=deadline_ns) for deadline_ns in (9, 7, NO_DEADLINE)]
     assert earliest_deadline(Cluster().tabled(requests)) == 7
-
-
-def test_below_its_level_a_table_is_not_read():
-    cluster = Cluster()
-    cluster.machine.levels = Levels(5, cluster.machine.levels.machine)
-    with pytest.raises(NewerVersionError, match="layout"):
-        cluster.put(cluster.tabled([Request([order(1, "a")], 1)]).envelope())
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -11,6 +11,7 @@ from random_batches import random_command
 from matchengine.exchange.codec import unpack_answer
 from matchengine.exchange.full_reports import unpack_full_report, unpack_full_reports
 from matchengine.exchange.layout import BOOK_UPDATE
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import ExecType, Side, TimeInForce, UpdateAction
 from matchengine.replication.raft.types import Entry
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -34,7 +35,7 @@ def test_an_executed_batch_is_not_left_to_the_collector():
 
 
 class Node:
-    """An exchange at level 1 with instruments 1 and 2."""
+    """An exchange with instruments 1 and 2."""
 
     def __init__(self, **settings):
         self.exchange = RecordedExchange(**settings)
@@ -45,7 +46,7 @@ class Node:
 
     def execute(self, packed):
         self.index += 1
-        return self.exchange.apply([Entry(self.index, 1, data=packed, appended_at=self.index, level=1)])[0]
+        return self.exchange.apply([Entry(self.index, 1, data=packed, appended_at=self.index, level=NEWEST_LEVEL)])[0]
 
     def steps(self, instrument, sequence=0):
         last = self.engine.book_sequence(instrument)
@@ -107,7 +108,7 @@ def test_the_last_step_of_a_large_command_records_it():
     node = Node()
     for start in range(1, 6001, 1000):
         node.execute(batch(*(new(name, SELL, 1, 100, account=2) for name in range(start, start + 1000))))
-    execution = node.exchange.begin(Entry(node.index + 1, 1, data=batch(new(1, BUY, 6000, 100)), level=1))
+    execution = node.exchange.begin(Entry(node.index + 1, 1, data=batch(new(1, BUY, 6000, 100)), level=NEWEST_LEVEL))
     while execution.step() is None:
         assert node.exchange.index == node.index
     assert len(node.reports(1)) == 6001

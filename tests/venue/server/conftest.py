@@ -16,7 +16,6 @@ from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, Stop
 from matchengine.replication.admission.guard import Guard
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host import feature_levels, group
 from matchengine.replication.host.raft_node import RaftNode
@@ -225,8 +224,10 @@ def node() -> ServedNode:
 
 @pytest.fixture
 def exchange_node(request) -> ServedNode:
-    """A node that leads and replicates an exchange."""
-    return ServedNode(SessionMachine(ExchangeStateMachine()), getattr(request, "param", None))
+    """A node that leads and replicates an exchange at the newest level."""
+    node = ServedNode(SessionMachine(ExchangeStateMachine()), getattr(request, "param", None))
+    node.machine.levels = node.machine.newest_levels
+    return node
 
 
 Serving = Callable[..., AbstractAsyncContextManager[grpc.aio.Channel]]
@@ -284,8 +285,7 @@ def trading(serving: Serving, exchange_node: ServedNode) -> Callable[..., Abstra
     """``async with trading() as (client, reader)``: ACME, with a tick of 0.05 and a lot of 0.1."""
 
     @asynccontextmanager
-    async def start(level: int = 1) -> AsyncIterator[tuple[ExchangeClient, ExchangeReader]]:
-        exchange_node.machine.levels = Levels(2, level)
+    async def start() -> AsyncIterator[tuple[ExchangeClient, ExchangeReader]]:
         async with serving(exchange_node, exchange_services):
             here = [exchange_node.served_at]
             async with ExchangeClient(here) as client, ExchangeReader(here) as reader:

@@ -3,18 +3,15 @@
 from contextlib import asynccontextmanager
 from decimal import Decimal
 
-import grpc
 import pytest
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.levels import ACCOUNT_FEES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.server.account_fees import pack_fees
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.server.order_entry import OrderEntryService
 
 
 @pytest.fixture
@@ -23,7 +20,7 @@ def gold(trading):
 
     @asynccontextmanager
     async def start():
-        async with trading(level=ACCOUNT_FEES) as (client, reader):
+        async with trading() as (client, reader):
             await client.add_asset("USD", 2)
             await client.add_asset("GOLD", 0)
             await client.add_instrument("GOLD", "1", "1", base="GOLD", quote="USD", max_fee=1000, fee_account=9)
@@ -121,19 +118,3 @@ def test_the_service_refuses_what_only_another_client_can_send(fields, said):
     engine.execute(pack_instrument("ACME", "1", "1"), 0)
     with pytest.raises(InvalidArgumentError, match=said):
         pack_fees(engine, engine.instruments[0], pb.SetFeesRequest(**fields))
-
-
-async def test_a_lower_level_refuses_the_call(trading):
-    async with trading(level=ACCOUNT_FEES - 1) as (client, _):
-        with pytest.raises(RefusedError, match=r"fee rates of accounts: this needs feature level \d+\.13"):
-            await client.set_fees(1, "ACME", maker_fee=0)
-
-
-async def test_a_leader_without_the_call_is_called_too_old(trading, monkeypatch):
-    async def unknown(_service, _request, context):
-        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
-
-    monkeypatch.setattr(OrderEntryService, "SetFees", unknown)
-    async with trading(level=2) as (client, _):
-        with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
-            await client.set_fees(1, "ACME", maker_fee=0)

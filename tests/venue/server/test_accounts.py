@@ -1,6 +1,5 @@
 """Limits and positions of accounts as typed messages, through the client."""
 
-import grpc
 import pytest
 
 from command_line import run_here
@@ -9,11 +8,10 @@ from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.server import accounts
-from matchengine.venue.server.order_entry import OrderEntryService
 
 
 async def test_fills_are_booked_with_their_fees(trading, exchange_node):
-    async with trading(level=2) as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
+    async with trading() as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
         await client.set_rules("ACME", positions=True, maker_fee=1000, taker_fee=2500)
         await maker.new_order("ACME", SELL, "5.0", "2.00", cl_ord_id=1)
         await client.new_order("ACME", BUY, "3.0", "2.00", cl_ord_id=1)
@@ -28,7 +26,7 @@ async def test_fills_are_booked_with_their_fees(trading, exchange_node):
 
 
 async def test_average_prices_are_rounded(trading, exchange_node):
-    async with trading(level=2) as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
+    async with trading() as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
         await client.set_rules("ACME", positions=True)
         await maker.new_order("ACME", SELL, "1.0", "2.00", cl_ord_id=1)
         await maker.new_order("ACME", SELL, "2.0", "2.05", cl_ord_id=2)
@@ -42,7 +40,7 @@ async def test_limits_are_set_told_and_removed(trading):
     narrow = {"max_order_quantity": "5.0", "max_order_amount": "9.000", "max_position": "3.0"}
     fields = {field.name for field in pb.AccountLimits.DESCRIPTOR.fields}
     assert {*wide, *narrow, "blocked"} == fields
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_limits(1, **wide)
         await client.set_limits(1, "ACME", **narrow)
         account = await reader.account_status()
@@ -78,7 +76,7 @@ def test_the_command_says_if_trades_do_not_count_for_the_position(venue):
 
 
 async def test_a_blocked_account_loses_its_orders(trading):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.new_order("ACME", BUY, "4.0", "1.00", cl_ord_id=1)
         await client.set_limits(1, blocked=True)
         assert await reader.open_orders() == []
@@ -99,21 +97,15 @@ async def test_a_blocked_account_loses_its_orders(trading):
     ids=str,
 )
 async def test_a_limit_that_is_not_valid_is_refused_by_name(trading, symbol, limits, text):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         with pytest.raises(RefusedError, match=text):
             await client.set_limits(1, symbol, **limits)
-
-
-async def test_limits_need_their_level(trading):
-    async with trading(level=1) as (client, _):
-        with pytest.raises(RefusedError, match=r"limits of accounts: this needs feature level 0\.2"):
-            await client.set_limits(1, blocked=True)
 
 
 async def test_a_thousand_accounts_get_their_limits_in_as_few_entries_as_hold_them(trading):
     changes = [{"account": n, "symbol": "ACME", "max_position": f"{n}.0"} for n in range(1, 1001)]
     changes += [{"account": n, "max_orders": n, "max_rate": 5} for n in range(1, 1001)]
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         before = client.session.acknowledged
         await client.set_many_limits(iter(changes))
         assert client.session.acknowledged - before == 3
@@ -139,7 +131,7 @@ async def test_a_thousand_accounts_get_their_limits_in_as_few_entries_as_hold_th
     ],
 )
 async def test_a_change_that_is_not_valid_keeps_the_others_from_being_made(trading, wrong, kind, text):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         with pytest.raises(kind, match=text):
             await client.set_many_limits([{"account": 1, "max_orders": 1}, wrong])
         assert (await reader.account_status()).limits == pb.AccountLimits()
@@ -149,7 +141,7 @@ async def test_a_refusal_is_found_behind_the_cancellations_of_a_blocked_account(
     # No valid request is refused, short of a million accounts.
     pack = accounts.pack_setting
     monkeypatch.setattr(accounts, "pack_setting", lambda *each: pack(*each[:3], 9 * each[3], each[4]))
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1)
         changes = [
             {"account": 1, "blocked": True, "max_rate": 9},
@@ -158,17 +150,6 @@ async def test_a_refusal_is_found_behind_the_cancellations_of_a_blocked_account(
         with pytest.raises(RefusedError, match="account 2: UNKNOWN_INSTRUMENT; 1 changes were made"):
             await client.set_many_limits(changes)
         assert await reader.open_orders() == []
-
-
-async def test_a_leader_without_the_call_is_called_too_old_and_the_session_goes_on(trading, monkeypatch):
-    async def unknown(_service, _request, context):
-        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
-
-    monkeypatch.setattr(OrderEntryService, "SetManyLimits", unknown)
-    async with trading(level=2) as (client, _):
-        with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
-            await client.set_many_limits([{"account": 1, "max_orders": 1}])
-        await client.set_limits(1, max_orders=1)
 
 
 def test_the_command_sets_a_range_and_imports_a_file(venue, tmp_path):

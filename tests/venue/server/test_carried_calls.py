@@ -11,7 +11,6 @@ from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, fundings
 from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
 from matchengine.replication.admission import quotas
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
@@ -224,12 +223,11 @@ async def test_a_call_that_times_out_in_the_queue_of_an_older_leader_is_never_se
         assert await at.total() == 20
 
 
-async def test_a_refusal_leaves_no_gap_at_the_first_machine_level(serving, exchange_node):
-    exchange_node.machine.levels = Levels(2, 0)
+async def test_a_refusal_before_the_log_leaves_no_gap(serving, exchange_node):
     async with serving(exchange_node, exchange_services), ExchangeClient([exchange_node.served_at]) as client:
         await until(lambda: client.session.driver.commands.carries_calls)
-        with pytest.raises(RefusedError, match="needs feature level"):
-            await client.add_asset("USD", 0)
+        with pytest.raises(RefusedError, match="'NONE' is not listed"):
+            await client.set_rules("NONE", anonymous=True)
         assert not (await client.add_instrument("ACME", "1", "1")).reason
 
 

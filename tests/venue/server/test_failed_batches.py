@@ -8,7 +8,6 @@ import pytest
 from async_waiting import until
 from gateway_orders import new_key, session_of
 from matchengine import NoLeaderError, RefusedError, SessionExpiredError, StoppedError
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
@@ -25,9 +24,8 @@ def venue(serving, make_node):
     """``async with venue() as (gateway, node)``; the gateway knows ACME."""
 
     @asynccontextmanager
-    async def start(levels=None):
+    async def start():
         node = make_node()
-        node.machine.levels = levels or node.machine.newest_levels
         node.engine.cluster_id = "venue"
         async with serving(node, exchange_services), ExchangeClient(node.served_at) as operator:
             await operator.add_instrument("ACME", "1", "1")
@@ -85,22 +83,20 @@ async def test_an_order_that_cannot_be_packed_fails_alone(venue, monkeypatch):
 
 @pytest.mark.usefixtures("arrivals")
 @pytest.mark.parametrize(
-    ("levels", "keys"),
+    "keys",
     [
-        pytest.param(None, [None, None, None], id="one batch"),
-        pytest.param(None, [new_key(1), new_key(2), new_key(3)], id="one batch with keys"),
-        pytest.param(None, [None, new_key(2), None], id="three batches"),
-        pytest.param(Levels(5, 8), [None, None, None], id="below the level of tables"),
+        pytest.param([None, None, None], id="one batch"),
+        pytest.param([new_key(1), new_key(2), new_key(3)], id="one batch with keys"),
+        pytest.param([None, new_key(2), None], id="three batches"),
     ],
 )
-async def test_an_order_that_the_leader_refuses_fails_alone(venue, levels, keys):
-    async with venue(levels) as (gateway, node):
+async def test_an_order_that_the_leader_refuses_fails_alone(venue, keys):
+    async with venue() as (gateway, node):
         assert await fates(three_orders(gateway, keys)) == [1, RefusedError, 2]
         assert node.machine.inner.engine.totals()[1] == 2
 
 
-@pytest.mark.parametrize("levels", [None, Levels(5, 8)], ids=str)
-async def test_no_write_can_cross_a_refusal(venue, monkeypatch, levels):
+async def test_no_write_can_cross_a_refusal(venue, monkeypatch):
     """gRPC would replace the refusal with an error of its own, and the outcome of every batch would be unknown."""
     open_call = OrderWire.open
     unanswered_at_writes = []
@@ -117,7 +113,7 @@ async def test_no_write_can_cross_a_refusal(venue, monkeypatch, levels):
         call.write = watched_write
         return call
 
-    async with venue(levels) as (_, node):
+    async with venue() as (_, node):
         monkeypatch.setattr(OrderWire, "open", open_watched_call)
         async with GatewayClient(node.served_at) as gateway:
             # Requests with and without a key do not share a batch.

@@ -13,7 +13,6 @@ from random_batches import random_batch
 from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.layout import BOOK_UPDATE, COMMAND
 from matchengine.exchange.types import CommandType, Listing, OrdType, Peg, Rule, Side
-from matchengine.replication.contracts.levels import Levels
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
@@ -408,13 +407,9 @@ async def test_streams_are_bounded(market):
 
 
 async def test_what_cannot_be_followed_is_refused(market, make_node, serving):
-    async with market() as (exchange, reader):
+    async with market() as (_, reader):
         with pytest.raises(RefusedError, match="symbol: 'NONE' is not listed"):
             await take(reader.trades("NONE"), 1)
-        for node in exchange.nodes:
-            node.machine.levels = Levels(2, 0)
-        with pytest.raises(RefusedError, match=r"feeds: this needs feature level 0\.1, and the cluster is at 2\.0"):
-            await take(reader.reports(), 1)
     unrecorded = make_node(ExchangeStateMachine())
     async with serving(unrecorded, exchange_services) as channel, ExchangeReader(unrecorded.served_at) as reader:
         for call in (anext(reader.drop_copy()), reader.journal_status()):

@@ -8,7 +8,6 @@ import pytest
 from gateway_orders import ThroughGateway, new_key, session_of
 from matchengine import fundings
 from matchengine.exchange.full_reports import ReportType
-from matchengine.replication.contracts.levels import Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.exchange import BUY, IOC, SELL, ExchangeClient, ExchangeReader
@@ -106,19 +105,6 @@ async def test_a_retry_and_a_repeated_key_get_the_full_reports_of_that_time(venu
             assert own(await buyer.send(commands, key), ["balances"]) == first
 
 
-async def test_a_trader_does_not_get_the_state_of_a_counterparty(venue, make_node, monkeypatch):
-    node = make_node()
-    node.machine.levels = Levels(3, 6)
-    async with venue(node=node) as (buyer, _, _):
-        node.machine.inner.engine.grants._ranges["t"] = [(BUYER, BUYER)]
-        monkeypatch.setattr(answer_reports, "CALLER", type("Caller", (), {"get": lambda: "trader t"}))
-        fills = [each for each in await buyer.send([buy("a")]) if each.exec_type == ReportType.TRADE]
-        assert [(each.account, each.order_qty, each.position) for each in fills] == [
-            (BUYER, "10", "4"),
-            (SELLER, "", ""),
-        ]
-
-
 async def test_a_brief_answer_says_where_the_feed_ends_to_those_who_may_read_it(venue, monkeypatch):
     async with venue(brief=True) as (buyer, reader, _):
         cancel = pb.Command(account=BUYER, cancel={"orig_text_id": "unknown"})
@@ -152,7 +138,6 @@ async def test_the_client_completes_other_reports_from_the_journal(venue):
 
 
 async def test_without_a_journal_the_caller_still_learns_the_outcome(venue, exchange_node, caplog):
-    exchange_node.machine.levels = exchange_node.machine.newest_levels
     async with venue(node=exchange_node) as (buyer, _, _):
         await buyer.send([buy("a")])
         (canceled,) = await buyer.cancel("a")

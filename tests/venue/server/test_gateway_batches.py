@@ -10,7 +10,6 @@ from gateway_orders import new_key, next_numbers
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.layout import KIND_RULES
-from matchengine.replication.contracts.levels import OWNED_KEYS, Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.complete_reports import add_log_position
@@ -48,8 +47,7 @@ def venue(serving, exchange_node):
     """``async with venue() as (operator, gateway, stub)``; ACME has a tick of 0.05, and the gateway knows it."""
 
     @asynccontextmanager
-    async def start(levels=None, name=""):
-        exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
+    async def start(name=""):
         async with serving(exchange_node, exchange_services) as channel:
             here = [exchange_node.served_at]
             async with ExchangeClient(here, full=True) as operator, GatewayClient(here, name=name) as gateway:
@@ -67,17 +65,6 @@ async def test_the_leader_packs_nothing(venue, packed_by_leader):
         ("a", "1.00"), ("b", "PRICE_OFF_TICK"), ("c", "UNKNOWN_INSTRUMENT"), ("a", "DUPLICATE_CL_ORD_ID")
     ]  # fmt: skip
     assert packed_by_leader == []
-
-
-async def test_below_its_level_the_leader_packs_and_after_an_upgrade_the_gateway(
-    venue, exchange_node, packed_by_leader
-):
-    async with venue(Levels(3, 6)) as (_, gateway, _):
-        await gateway.execute([order("a")])
-        exchange_node.machine.levels = exchange_node.machine.newest_levels
-        await gateway.execute([order("b")])
-        assert told(await gateway.execute([order("c")])) == [("c", "1.00")]
-    assert [command.new_order.text_id for command in packed_by_leader] == ["first", "a", "b"]
 
 
 async def test_new_and_changed_instruments_cost_no_rejection(venue, packed_by_leader, monkeypatch):
@@ -125,18 +112,15 @@ async def test_an_outdated_batch_leaves_its_key_free(venue):
             assert (again[0].index, told(again)) == (first[0].index, told(first))
 
 
-@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
-async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels):
+async def test_a_key_belongs_to_the_account_of_the_first_command(venue):
     accounts = [1, 0, 2]
     key, commands = new_key(), [order("a") for _ in accounts]
     for command, account in zip(commands, accounts, strict=True):
         command.account, command.new_order.display_quantity = account, "1"  # its attributes precede it in the batch
-    async with venue(levels) as (operator, gateway, _):
+    async with venue() as (operator, gateway, _):
         firsts = [await gateway.execute([command], key=key) for command in commands]
         assert [reports[0].account for reports in firsts] == accounts
-        # Below library level 5, only the gateway tells the accounts apart.
-        known = len(firsts) if levels.library >= OWNED_KEYS else 1
-        for command, first in zip(commands[:known], firsts[:known], strict=True):
+        for command, first in zip(commands, firsts, strict=True):
             again = await operator.apply(TimedBatch(typed_request([command], key=key), [None]))
             add_log_position(again)
             await operator._complete(again.reports, [command])

@@ -27,7 +27,7 @@ def order(name, **more):
 
 
 async def test_only_the_last_gateway_trades_for_its_clients(trading):
-    async with trading(level=4) as (client, reader):
+    async with trading() as (client, reader):
         (session,) = await client.change_gateway_sessions([change(CLAIM)])
         assert session == pb.GatewaySession(name="X/ALICE", epoch=1)
         session.next_in = 3
@@ -44,7 +44,7 @@ async def test_only_the_last_gateway_trades_for_its_clients(trading):
 
 async def test_many_clients_of_a_gateway_can_trade_at_the_same_time(trading):
     """Their orders go to the exchange together, as many as a log entry has room for."""
-    async with trading(level=4) as (client, _):
+    async with trading() as (client, _):
         names = [f"{number:036}"[::-1] for number in range(1, 451)]
         sessions = [change(CLAIM, f"X/{name:Z<62}") for name in names[:400]]
         claimed = await client.change_gateway_sessions(sessions)
@@ -54,7 +54,7 @@ async def test_many_clients_of_a_gateway_can_trade_at_the_same_time(trading):
 
 
 async def test_what_is_not_valid_is_refused(trading):
-    async with trading(level=4) as (client, _):
+    async with trading() as (client, _):
         for changes, reason in (
             ([], "changes: empty"),
             ([change(CLAIM, "")], "name: '' is not 1 to 64 printable ASCII characters"),
@@ -75,22 +75,10 @@ def test_the_commands_of_a_session_are_counted_in_records():
 
 
 async def test_a_session_has_no_commands_beyond_its_batch(trading):
-    async with trading(level=4) as (client, _):
+    async with trading() as (client, _):
         commands = [order("a"), order("b", session=pb.GatewaySession(name="X/ALICE", epoch=1), session_commands=2)]
         with pytest.raises(SessionRefusedError, match="session_commands: 2 are more than the 1 left"):
             await client.send(commands)
-
-
-async def test_below_level_4_they_are_refused_by_name(trading):
-    async with trading(level=3) as (client, _):
-        with pytest.raises(RefusedError, match=r"sessions of gateways: this needs feature level 0\.4"):
-            await client.change_gateway_sessions([change(CLAIM)])
-
-
-async def test_below_level_7_a_schedule_is_refused_by_name(trading):
-    async with trading(level=6) as (client, _):
-        with pytest.raises(RefusedError, match=r"with a schedule: this needs feature level 0\.7"):
-            await client.change_gateway_sessions([change(STORE, began=1)])
 
 
 async def test_traders_are_no_gateways():

@@ -15,7 +15,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 def engine(exchange_node):
     """Of the instruments A, B, C, B and D, numbers 1 and 4 are listed."""
     engine = exchange_node.machine.inner.engine
-    engine.raise_level(3)
+    engine.raise_level(exchange_node.machine.levels.machine)
     for number, symbol in enumerate("ABCBD", 1):
         engine.execute(pack_instrument(symbol, "1", "1"), 1)
         if number not in (1, 4):

@@ -33,7 +33,7 @@ def only_changes(monkeypatch):
 
 
 async def test_an_auction_from_its_first_order_to_its_trades(trading):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", phase=pb.PHASE_OPENING_AUCTION)
         await client.new_order("ACME", BUY, "3.0", "1.20", cl_ord_id=1)
         assert (await reader.instrument_status("ACME")).auction_price == ""
@@ -60,7 +60,7 @@ async def test_rules_are_set_told_and_removed(trading):
     }  # fmt: skip
     rules["price_steps"] = "0.00:0.05 1.00:0.10"
     assert {*rules, "phase", "refresh_seed", "maker_rebate"} == set(pb.InstrumentRules.DESCRIPTOR.fields_by_name)
-    async with trading(level=6) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", **rules, refresh_seed=7)  # this is never told
         status = await reader.instrument_status("ACME")
         assert status.rules == pb.InstrumentRules(phase=pb.PHASE_CONTINUOUS, **rules)
@@ -88,14 +88,14 @@ async def test_rules_are_set_told_and_removed(trading):
     ids=str,
 )
 async def test_a_rule_that_is_not_valid_is_refused_by_name(trading, symbol, rules, text):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         with pytest.raises(RefusedError, match=text):
             await client.set_rules(symbol, **rules)
         assert (await reader.instrument_status("ACME")).rules == pb.InstrumentRules(phase=pb.PHASE_CONTINUOUS)
 
 
 async def test_a_call_with_a_wrong_argument_does_not_end_the_session(trading):
-    async with trading(level=4) as (client, _):
+    async with trading() as (client, _):
         for wrong in (
             client.set_rules("ACME", colour="red"),
             client.set_limits(1, max_orders="many"),
@@ -108,16 +108,10 @@ async def test_a_call_with_a_wrong_argument_does_not_end_the_session(trading):
         assert accepted.reason == ""
 
 
-async def test_rules_need_their_level(trading):
-    async with trading(level=1) as (client, _):
-        with pytest.raises(RefusedError, match=r"rules of instruments: this needs feature level 0\.2"):
-            await client.set_rules("ACME", phase=pb.PHASE_HALTED)
-
-
 @pytest.mark.timeout(60)
 @pytest.mark.usefixtures("only_changes")
 async def test_the_status_is_told_again_when_it_changes(trading):
-    async with trading(level=2) as (client, reader), aclosing(reader.follow_status("ACME")) as statuses:
+    async with trading() as (client, reader), aclosing(reader.follow_status("ACME")) as statuses:
         phases, begun = [], asyncio.Event()
 
         async def follow():
@@ -137,7 +131,7 @@ async def test_the_status_is_told_again_when_it_changes(trading):
 @pytest.mark.timeout(60)
 @pytest.mark.usefixtures("only_changes")
 async def test_what_an_auction_would_do_is_told_again_when_it_changes(trading):
-    async with trading(level=2) as (client, reader), aclosing(reader.follow_status("ACME")) as statuses:
+    async with trading() as (client, reader), aclosing(reader.follow_status("ACME")) as statuses:
         await client.set_rules("ACME", phase=pb.PHASE_OPENING_AUCTION)
         await client.new_order("ACME", BUY, "3.0", "1.20", cl_ord_id=1)
         assert (await anext(statuses)).auction_price == ""
@@ -150,7 +144,7 @@ async def test_what_an_auction_would_do_is_told_again_when_it_changes(trading):
 @pytest.mark.timeout(60)
 @pytest.mark.usefixtures("only_changes")
 async def test_each_phase_is_told_once_however_short_it_was(trading):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         async with aclosing(reader.follow_status("ACME")) as statuses:
             first = await anext(statuses)
         for phase in (pb.PHASE_HALTED, pb.PHASE_HALTED, pb.PHASE_CONTINUOUS):
@@ -167,7 +161,7 @@ async def test_each_phase_is_told_once_however_short_it_was(trading):
 @pytest.mark.usefixtures("only_changes")
 @pytest.mark.parametrize("is_restored", [False, True])
 async def test_phases_that_a_node_has_forgotten_are_told_as_a_gap(trading, exchange_node, monkeypatch, is_restored):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", phase=pb.PHASE_HALTED)
         if is_restored:
             exchange_node.machine.inner.restore(list(exchange_node.machine.inner.snapshot()))
@@ -183,7 +177,7 @@ def told(status):
 
 
 async def test_those_who_trade_anonymously_are_shown_to_operators_only(trading, exchange_node):
-    async with trading(level=3) as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
+    async with trading() as (client, reader), ExchangeClient([exchange_node.served_at], account=2) as maker:
         await client.set_rules("ACME", anonymous=True)
         await maker.new_order("ACME", SELL, "5.0", "1.00", cl_ord_id=7)
         taken = await client.new_order("ACME", BUY, "3.0", "1.00", cl_ord_id=1)
@@ -196,17 +190,8 @@ async def test_those_who_trade_anonymously_are_shown_to_operators_only(trading, 
         assert not (await reader.parties(fill.trade_id + 1)).reports
 
 
-async def test_anonymous_instruments_need_their_level(trading):
-    async with trading(level=2) as (client, _):
-        with pytest.raises(RefusedError, match=r"anonymous: this needs feature level 0\.3"):
-            await client.set_rules("ACME", anonymous=True)
-
-
-async def test_a_band_cancels_orders_from_its_level_on(trading):
-    async with trading(level=3) as (client, _):
-        with pytest.raises(RefusedError, match=r"cancel_beyond_band: this needs feature level 0\.4"):
-            await client.set_rules("ACME", cancel_beyond_band=True)
-    async with trading(level=4) as (client, reader):
+async def test_a_band_can_cancel_orders(trading):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", band="0.10", cancel_beyond_band=True)
         for price in ("1.00", "1.50"):
             await client.new_order("ACME", SELL, "1.0", price, cl_ord_id=1)
@@ -215,12 +200,8 @@ async def test_a_band_cancels_orders_from_its_level_on(trading):
         assert (await reader.instrument_status("ACME")).rules.phase == pb.PHASE_CONTINUOUS
 
 
-async def test_a_static_band_holds_from_its_level_on(trading):
-    async with trading(level=5) as (client, _):
-        for rule in ("static_band", "reference_price"):
-            with pytest.raises(RefusedError, match=rf"{rule}: this needs feature level 0\.6"):
-                await client.set_rules("ACME", **{rule: "1.00"})
-    async with trading(level=6) as (client, reader):
+async def test_a_static_band_begins_an_auction(trading):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", static_band="0.10", reference_price="1.00")
         await client.new_order("ACME", SELL, "1.0", "1.50", cl_ord_id=1)
         await client.new_order("ACME", BUY, "1.0", "1.50", cl_ord_id=2)
@@ -232,7 +213,7 @@ async def test_a_static_band_holds_from_its_level_on(trading):
 
 
 async def test_an_instrument_is_changed_and_delisted(trading):
-    async with trading(level=3) as (client, reader):
+    async with trading() as (client, reader):
         await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1)
         assert (await client.change_instrument("ACME", "0.01")).reason == "ORDERS_ARE_OPEN"
         await client.set_rules("ACME", phase=pb.PHASE_HALTED, cancel_orders=True)
@@ -255,7 +236,7 @@ async def test_an_instrument_is_changed_and_delisted(trading):
 
 
 async def test_a_delisting_whose_answer_was_lost_gets_it_when_it_is_repeated(trading, exchange_node):
-    async with trading(level=3) as (client, _):
+    async with trading() as (client, _):
         stub = OrderEntryStub(client.channels.get(exchange_node.served_at))
         numbers = {"session_id": client.session.session_id, "acknowledged": client.session.acknowledged}
         request = pb.DelistInstrumentRequest(**numbers, sequence=client.session.acknowledged + 1, symbol="ACME")
@@ -267,23 +248,13 @@ async def test_a_delisting_whose_answer_was_lost_gets_it_when_it_is_repeated(tra
 
 
 async def test_positions_in_a_delisted_instrument_are_shown_as_such(trading, exchange_node):
-    async with trading(level=3) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", positions=True)
         await client.new_order("ACME", SELL, "2.0", "1.00", cl_ord_id=1)
         await client.new_order("ACME", BUY, "2.0", "1.00", cl_ord_id=2)
         await client.delist_instrument("ACME")
         (position,) = (await reader.account_status()).positions
         assert (position.symbol, position.bought, position.delisted) == ("ACME", "2.0", True)
-
-
-async def test_instruments_change_only_from_their_level_on(trading):
-    async with trading(level=2) as (client, _):
-        with pytest.raises(RefusedError, match=r"changes of instruments: this needs feature level 0\.3"):
-            await client.change_instrument("ACME", "0.01")
-        with pytest.raises(
-            RefusedError, match=r"cancelling the orders of an instrument: this needs feature level 0\.3"
-        ):
-            await client.set_rules("ACME", cancel_orders=True)
 
 
 @pytest.mark.parametrize(
@@ -297,7 +268,7 @@ async def test_instruments_change_only_from_their_level_on(trading):
     ids=["own step", "step before", "order", "length"],
 )
 async def test_a_table_of_steps_that_is_refused_changes_nothing(trading, table, text):
-    async with trading(level=3) as (client, reader):
+    async with trading() as (client, reader):
         await client.set_rules("ACME", price_steps="0.00:0.50")
         before = (await reader.instrument_status("ACME")).rules
         with pytest.raises(RefusedError) as refused:

@@ -6,13 +6,13 @@ from functools import partial
 
 import pytest
 
-from matchengine import FundingError, Levels, RefusedError, fundings
+from matchengine import FundingError, RefusedError, fundings
 from matchengine.exchange.money_codec import pack_funding, unpack_outcomes
 from matchengine.service import InvalidArgumentError, exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.server import carried_calls, invalid_fundings
+from matchengine.venue.server import invalid_fundings
 from matchengine.venue.server.node_exchange import engine_of
 
 deposit = partial(fundings.deposit, source="bank", consume_invalid=True)
@@ -186,15 +186,3 @@ async def test_mistakes_in_the_numbering_consume_nothing(venue):
         with pytest.raises(RefusedError, match="account: -1 is not"):
             await client.fund([deposit(-1, "USD", 5, number=1)])
         assert dict((await reader.funding_status()).next_numbers) == {"auto": 2}
-
-
-async def test_an_old_leader_or_level_refuses_the_keyword(serving, make_node, monkeypatch):
-    node = make_node()
-    node.machine.levels = Levels(7, 11)
-    async with serving(node, exchange_services), ExchangeClient([node.served_at]) as client:
-        send = partial(client.deposit, 1, "USD", "5", source="bank", number=1, consume_invalid=True)
-        with pytest.raises(RefusedError, match="consume_invalid"):
-            await send()
-        monkeypatch.setattr(carried_calls, "_CARRIED", frozenset())
-        with pytest.raises(RefusedError, match="FundConsumingInvalid: the leader is too old"):
-            await send()

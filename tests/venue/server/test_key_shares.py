@@ -16,7 +16,6 @@ from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
-from matchengine.replication.contracts.levels import KEY_SHARES, Levels
 from matchengine.replication.host.id_shares import IdShares, Reservation
 from matchengine.replication.ingress.request_ids import REMEMBERED_S
 from matchengine.replication.sessions import SessionLimits, SessionMachine
@@ -88,12 +87,12 @@ def venue(serving, exchange_node, monkeypatch):
     """``async with venue() as here``: account 1 sells plenty of ACME at 5.  A node may take over from ``after``."""
 
     @asynccontextmanager
-    async def start(limits=SMALL, *, after=None, library=KEY_SHARES, clock=None):
+    async def start(limits=SMALL, *, after=None, clock=None):
         machine = SessionMachine(RecordedExchange(), limits)
         node = type(exchange_node)(machine, clock)
         node.group.clock.stamp_ns = lambda: machine.time or 1  # the log in memory has a time of its own
         if after is None:
-            machine._put_in_force(Levels(library, machine.newest_levels.machine), 1, 0)
+            machine._put_in_force(machine.newest_levels, 1, 0)
         else:
             machine.restore(after.node.machine.snapshot())
             node.engine.log.index = after.node.engine.index
@@ -190,9 +189,8 @@ async def test_a_flood_that_continues_at_each_new_leader_displaces_nothing(venue
             await here.request(LIGHT)
 
 
-@pytest.mark.parametrize("options", [{"library": KEY_SHARES - 1}, {"clock": time.time_ns}], ids=["level", "test venue"])
-async def test_keys_of_gateways_displace_each_other_below_the_level_and_at_a_test_venue(venue, options):
-    async with venue(SessionLimits(first_answers_bytes=2000), **options) as here:
+async def test_keys_of_gateways_displace_each_other_at_a_test_venue(venue):
+    async with venue(SessionLimits(first_answers_bytes=2000), clock=time.time_ns) as here:
         for _ in range(10):
             await here.request(HEAVY)
         assert here.node.machine.forgotten_ns

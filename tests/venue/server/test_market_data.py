@@ -11,7 +11,6 @@ from matchengine.errors import ForbiddenError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.contracts.levels import Levels
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
@@ -271,7 +270,6 @@ async def test_reads_need_a_leader(market, exchange_node, failing):
 
 
 def test_a_refused_order_does_not_tell_whose_it_is(exchange_node):
-    exchange_node.machine.levels = Levels(2, 2)
     token = CALLER.set("trader tom")
     try:
         with pytest.raises(ForbiddenError) as refused:

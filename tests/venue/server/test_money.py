@@ -3,20 +3,18 @@
 import asyncio
 from contextlib import aclosing, asynccontextmanager
 
-import grpc
 import pytest
 
 from gateway_orders import ThroughGateway
-from matchengine import BUY, SELL, FundingError, Levels, RefusedError, SessionRefusedError, fundings
+from matchengine import BUY, SELL, FundingError, RefusedError, SessionRefusedError, fundings
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
 from matchengine.exchange.types import MovementKind, Reason
 from matchengine.replication.contracts.backend import Failure
 from matchengine.service import InvalidArgumentError, exchange_services
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader, OrderWire
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.server import balances, funding
-from matchengine.venue.server.market_data import MarketDataService
 from matchengine.venue.server.node_exchange import add_exchange_metrics
 
 BUYER, SELLER, FEES, COVER = 1, 2, 9, 8
@@ -139,18 +137,6 @@ async def test_orders_have_an_amount_a_profit_to_take_an_activation_and_a_new_st
         assert (profit.take_profit, profit.last_report.take_profit, profit.stop_price) == (True, True, "13.00")
         assert (trailing.activation_price, trailing.last_report.activation_price) == ("11.00", "11.00")
         assert not trailing.last_report.min_quantity
-
-
-def test_terms_that_an_older_node_would_ignore_come_in_a_command_that_it_rejects():
-    commands = [
-        pb.Command(new_order=pb.NewOrder(stop_price="1")),
-        pb.Command(new_order=pb.NewOrder(take_profit=True), trader="tom"),
-        pb.Command(new_order=pb.NewOrder(activation_price="1")),
-        pb.Command(replace=pb.ReplaceOrder(stop_price="1")),
-    ]
-    sent = OrderWire().request(1, 1, 0, commands, 0).commands
-    assert [each.WhichOneof("command") for each in sent] == ["new_order", "newer", "newer", "newer"]
-    assert (sent[1].trader, sent[1].newer) == ("tom", commands[1])
 
 
 # --- feeds and busts -----------------------------------------------------------------------
@@ -380,40 +366,6 @@ async def test_assets_are_added_and_named_for_good(venue):
         ):
             with pytest.raises(RefusedError, match=text):
                 await call
-
-
-async def test_a_node_without_a_read_is_called_too_old(venue, monkeypatch):
-    async def unknown(_service, _request, context):
-        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
-
-    monkeypatch.setattr(MarketDataService, "Assets", unknown)
-    async with venue() as (_, _client, _seller, reader):
-        with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
-            await reader.assets()
-
-
-async def test_below_its_level_money_is_refused_and_nobody_has_any(serving, make_node):
-    node = make_node()
-    node.machine.levels = Levels(3, 6)
-    async with (
-        serving(node, exchange_services),
-        ExchangeClient([node.served_at]) as client,
-        ExchangeReader([node.served_at]) as reader,
-    ):
-        await client.add_instrument("ACME", "0.01", "1")
-        for call in (
-            client.add_asset("USD", 2),
-            client.set_assets("ACME", "ACME", "USD"),
-            client.deposit(1, "USD", "1"),
-            client.bust(1),
-            client.set_rules("ACME", maker_fee=-1),
-        ):
-            with pytest.raises(RefusedError, match=r"needs feature level \d.7, and the cluster is at 3.6"):
-                await call
-        with pytest.raises(RefusedError, match=r"needs feature level \d.8, and the cluster is at 3.6"):
-            await client.freeze(1)
-        (order,) = await client.market_order("ACME", SELL, "1", cl_ord_id=1, stop_price="12", take_profit=True)
-        assert (order.reason, await reader.assets(), await owned(reader, 1)) == ("UNKNOWN_COMMAND", [], {})
 
 
 # --- calls that a backend repeats ----------------------------------------------------------

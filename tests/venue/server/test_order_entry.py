@@ -255,7 +255,6 @@ async def outcomes_of(trader, request):
 
 
 async def test_a_brief_answer_has_what_the_feeds_of_accounts_have_not(trading, exchange_node, monkeypatch):
-    exchange_node.machine.levels = exchange_node.machine.newest_levels
     monkeypatch.setattr(order_entry, "REPORTS_PER_SLICE", 1)
     async with trading() as trader:
         request = trader.request(
@@ -274,7 +273,6 @@ async def test_a_brief_answer_has_what_the_feeds_of_accounts_have_not(trading, e
 
 
 async def test_a_brief_answer_has_the_outcomes_from_both_ends_of_a_long_answer(trading, exchange_node):
-    exchange_node.machine.levels = exchange_node.machine.newest_levels
     async with trading() as trader:
         orders = [packed_new(n + 1, Side.SELL, 1, 10_000) for n in range(translation.REPORTS_PER_SCAN)]
         for start in range(0, len(orders), MAX_COMMANDS):

@@ -13,7 +13,7 @@ from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KI
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.client.commands import failover
 from matchengine.replication.ingress.slices import SLICE_BYTES
-from matchengine.replication.sessions import end_named_envelope, raise_levels_envelope
+from matchengine.replication.sessions import end_named_envelope
 from matchengine.service import exchange_services
 from matchengine.venue.client import order_entry_stream
 from matchengine.venue.client.exchange import BUY, ExchangeClient
@@ -132,7 +132,6 @@ async def test_a_large_answer_goes_on_where_the_connection_broke(trading, monkey
 
 async def test_a_session_that_an_operator_closed_ends_with_the_reason(trading, exchange_node):
     async with trading() as (client, port):
-        exchange_node.engine.log.apply(raise_levels_envelope(exchange_node.machine.newest_levels))
         exchange_node.engine.log.apply(end_named_envelope("me"))
         for connection in tuple(port._clients):
             connection.drop()

@@ -15,7 +15,6 @@ from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedE
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.order_connection import CONNECTION_LIMITS, MAX_FAREWELL_S, MAX_IDLE_S, MAX_STUCK_S
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
@@ -38,7 +37,6 @@ from matchengine.replication.sessions import (
     SessionStatus,
     command_envelope,
     open_envelope,
-    raise_levels_envelope,
 )
 from matchengine.venue.server import binary_order_entry as leader_port
 from matchengine.venue.server import order_entry_port
@@ -216,7 +214,6 @@ async def test_a_name_that_is_too_long_beside_that_of_the_certificate_is_refused
 
 async def test_a_client_learns_why_it_gets_no_session(open_desk):
     async with open_desk() as desk:
-        desk.node.engine.log.apply(raise_levels_envelope(Levels(1, 0)))
         limit = desk.node.machine.limits.sessions_per_name
         for number in range(limit):
             desk.node.engine.log.apply(open_envelope("desk-7", 1000 + number))

@@ -7,8 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from matchengine import sync
-from matchengine.errors import NoLeaderError, RefusedError
-from matchengine.exchange.levels import KEPT_CHOICES
+from matchengine.errors import NoLeaderError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, DAY, FOK, IOC, SELL
 from matchengine.venue.server import node_exchange as order_endings
@@ -82,19 +81,18 @@ async def test_a_change_of_only_one_thing_and_the_end_of_all(trading):
         ({"self_trade": pb.SELF_TRADE_CANCEL_NEWEST}, {"self_trade": pb.SELF_TRADE_ALLOWED}, "SELF_TRADE_PREVENTED"),
     ],
 )
-async def test_an_amendment_keeps_a_protection_unless_it_turns_it_off(trading, caplog, protection, off, reason):
-    async with trading(level=KEPT_CHOICES) as (client, _):
+async def test_an_amendment_keeps_a_protection_unless_it_turns_it_off(trading, protection, off, reason):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         for name in 2, 3:
             await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=name, **protection)
             await client.replace("ACME", name, "2.0")
         assert (await client.replace("ACME", 2, price="1.10"))[-1].reason == reason
         assert (await client.replace("ACME", 3, price="1.10", **off))[-1].exec_type == "F"
-    assert "cluster upgrade" not in caplog.text
 
 
 async def test_an_amendment_of_the_quantity_can_turn_both_protections_off(trading):
-    async with trading(level=KEPT_CHOICES) as (client, _):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         await client.new_order(
             "ACME", BUY, "2.0", "1.00", cl_ord_id=2, post_only=True, self_trade=pb.SELF_TRADE_DECREMENT
@@ -103,18 +101,8 @@ async def test_an_amendment_of_the_quantity_can_turn_both_protections_off(tradin
         assert (await client.replace("ACME", 2, price="1.10"))[-1].exec_type == "F"
 
 
-async def test_a_client_warns_once_if_the_cluster_cannot_keep_protections(trading, caplog):
-    async with trading(level=KEPT_CHOICES - 1) as (client, _):
-        await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1, post_only=True)
-        await client.replace("ACME", 1, "2.0", post_only=True, self_trade=pb.SELF_TRADE_ALLOWED)
-        assert "turns off post-only" not in caplog.text
-        for quantity in "3.0", "4.0":
-            assert [each.leaves_qty for each in await client.replace("ACME", 1, quantity)] == [quantity]
-    assert caplog.text.count("machine level 7, where an amendment turns off post-only") == 1
-
-
 async def test_a_stop_price_follows(trading):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         await client.new_order("ACME", SELL, "1.0", "2.00", cl_ord_id=1)
         await client.new_order("ACME", BUY, "1.0", "2.00", cl_ord_id=2)
         await client.market_order("ACME", SELL, "1.0", cl_ord_id=3, trail="0.25")
@@ -125,7 +113,7 @@ async def test_a_stop_price_follows(trading):
 
 
 async def test_an_order_has_a_stop_price_or_a_trail_but_not_both(trading):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "1.0", "2.00", cl_ord_id=1)
         await client.new_order("ACME", BUY, "1.0", "2.00", cl_ord_id=2)
         both = await client.market_order("ACME", SELL, "1.0", cl_ord_id=3, stop_price="1.50", trail="0.25")
@@ -133,7 +121,7 @@ async def test_an_order_has_a_stop_price_or_a_trail_but_not_both(trading):
 
 
 async def test_partners_cancel_each_other(trading):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         await client.market_order("ACME", SELL, "5.0", cl_ord_id=2, stop_price="0.90", partner=1)
         done = await client.cancel(2)
@@ -141,7 +129,7 @@ async def test_partners_cancel_each_other(trading):
 
 
 async def test_a_partner_may_be_named_by_its_text(trading):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         await client.market_order("ACME", SELL, "5.0", cl_ord_id="loss", stop_price="0.90")
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="profit", partner="loss")
         done = await client.cancel("profit")
@@ -149,7 +137,7 @@ async def test_a_partner_may_be_named_by_its_text(trading):
 
 
 async def test_an_invalid_text_is_not_taken_for_an_omitted_id(trading):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         (renamed,) = await client.replace("ACME", 1, price="1.20", new_cl_ord_id="two words")
         assert renamed.reason == "INVALID_CL_ORD_ID"
@@ -158,7 +146,7 @@ async def test_an_invalid_text_is_not_taken_for_an_omitted_id(trading):
 
 
 async def test_client_ids_may_be_texts(trading):
-    async with trading(level=2) as (client, reader):
+    async with trading() as (client, reader):
         (placed,) = await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="entry-1")
         assert (placed.text_id, placed.cl_ord_id > 2**63) == ("entry-1", True)
         (again,) = await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="entry-1")
@@ -173,15 +161,9 @@ async def test_client_ids_may_be_texts(trading):
         assert (numbered.text_id, numbered.cl_ord_id) == ("", 17)
 
 
-async def test_texts_need_their_level(trading):
-    async with trading(level=1) as (client, _):
-        (refused,) = await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id="entry-1")
-        assert refused.reason == "INVALID_CL_ORD_ID"
-
-
 async def test_orders_are_cancelled_when_their_client_fails(trading, exchange_node):
     engine = exchange_node.machine.inner.engine
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         with pytest.raises(ZeroDivisionError):
             async with client.cancel_on_disconnect(100):
                 1 / 0  # noqa: B018 - what a client may do
@@ -200,7 +182,7 @@ async def test_a_guard_outlasts_a_call_that_fails(trading, monkeypatch, caplog):
             again.set()
 
     again = asyncio.Event()
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         monkeypatch.setattr(client, "cancel_all_after", cancel_all_after)
         async with client.cancel_on_disconnect(0.003):
             await again.wait()
@@ -234,7 +216,7 @@ async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exch
 
 
 async def test_orders_stay_when_their_client_ends_without_an_error(trading, exchange_node):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         async with client.cancel_on_disconnect(100):
             assert exchange_node.machine.inner.engine.next_end()
         assert exchange_node.machine.inner.engine.next_end() == 0
@@ -252,41 +234,12 @@ async def test_scripts_have_the_same_guard(trading, exchange_node):
                 1 / 0  # noqa: B018 - what a script may do
             assert engine.next_end()
 
-    async with trading(level=2):
+    async with trading():
         await asyncio.to_thread(script)
 
 
-async def test_a_cancellation_at_a_later_time_needs_its_level(trading):
-    async with trading(level=1) as (client, _):
-        with pytest.raises(RefusedError, match="cancel all after 5 s: UNKNOWN_COMMAND"):
-            await client.cancel_all_after(5)
-
-
-@pytest.mark.parametrize(
-    ("terms", "reason"),
-    [
-        ({"time_in_force": FOK}, "INVALID_TIME_IN_FORCE"),
-        ({"post_only": True}, "INVALID_FLAGS"),
-        ({"self_trade": pb.SELF_TRADE_CANCEL_BOTH}, "INVALID_FLAGS"),
-        ({"display_quantity": "1.0"}, "UNKNOWN_COMMAND"),
-        ({"stop_price": "1.00"}, "UNKNOWN_COMMAND"),
-        ({"partner": 9}, "UNKNOWN_COMMAND"),
-        ({"partner": "loss"}, "UNKNOWN_COMMAND"),
-    ],
-    ids=str,
-)
-async def test_below_their_level_such_orders_are_rejected_and_others_are_not(trading, terms, reason):
-    async with trading(level=0) as (client, _):
-        one, other = await asyncio.gather(
-            client.new_order("ACME", SELL, "5.0", "1.00", cl_ord_id=1, **terms),
-            client.new_order("ACME", SELL, "5.0", "1.00", cl_ord_id=2),
-        )
-        assert [(report.exec_type, report.cl_ord_id, report.reason) for report in one] == [("8", 1, reason)]
-        assert short(other) == [("0", "", "5.0")]
-
-
 async def test_a_floating_order_follows_the_book(trading):
-    async with trading(level=3) as (client, reader):
+    async with trading() as (client, reader):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         terms = {"peg": pb.PEG_PRIMARY, "peg_offset": "-0.05", "floating": True}
         (placed,) = await client.new_order("ACME", SELL, "1.0", "1.00", cl_ord_id=2, **terms)
@@ -301,14 +254,8 @@ async def test_a_floating_order_follows_the_book(trading):
         assert unknown.reason == "INVALID_PEG"
 
 
-async def test_a_floating_order_needs_its_level(trading):
-    async with trading(level=2) as (client, _):
-        (early,) = await client.new_order("ACME", SELL, "1.0", "1.00", cl_ord_id=2, peg=pb.PEG_PRIMARY, floating=True)
-        assert early.reason == "UNKNOWN_COMMAND"
-
-
 async def test_a_pegged_order_gets_its_price_from_the_book(trading):
-    async with trading(level=2) as (client, _):
+    async with trading() as (client, _):
         await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
         (placed,) = await client.new_order("ACME", SELL, "1.0", "", cl_ord_id=2, peg=pb.PEG_PRIMARY, peg_offset="-0.05")
         assert placed.price == "1.05"

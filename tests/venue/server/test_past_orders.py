@@ -206,16 +206,3 @@ async def test_what_is_no_longer_kept_is_told_from_what_has_never_been(market):
         orders = [await MarketDataStub(channel).Order(pb.OrderRequest(order_id=number)) for number in (1, 5)]
         assert [(each.ord_status, each.known_since) for each in orders] == [("", 4_001), ("", 1)]
         assert (await FeedsStub(channel).Executions(pb.ExecutionsRequest(account=1))).complete_since == 4_001
-
-
-async def test_orders_and_trades_are_remembered_at_machine_level_0(market, monkeypatch):
-    monkeypatch.setattr("feed_market.NEWEST_LEVEL", 0)
-    async with market() as (exchange, reader):
-        sell_five(exchange)
-        exchange.send(cancel(1))
-        for told in (await reader.order(cl_ord_id=1), await reader.order(order_id=1)):
-            assert (told.ord_status, told.cum_qty) == ("2", "5")
-        assert (await reader.order(cl_ord_id=9)).known_since == 1
-        assert [(each.account, each.last_qty) for each in (await reader.parties(1)).reports] == [(2, "3"), (1, "3")]
-        exchange.restore()
-        assert (await reader.order(cl_ord_id=1)).known_since == 5_001

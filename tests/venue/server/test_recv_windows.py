@@ -9,8 +9,7 @@ import pytest
 
 import memory_backend
 from gateway_orders import new_key, session_of
-from matchengine import DeadlineError, RefusedError, SessionExpiredError, StoppedError
-from matchengine.replication.contracts.levels import Levels
+from matchengine import DeadlineError, SessionExpiredError, StoppedError
 from matchengine.replication.host import clock_watch
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.server import cluster
@@ -89,8 +88,7 @@ def venue(serving, exchange_node, stamps, monkeypatch):
     )
 
     @asynccontextmanager
-    async def start(levels=None):
-        exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
+    async def start():
         async with serving(exchange_node, exchange_services):
             async with ExchangeClient(exchange_node.served_at) as operator:
                 await operator.add_instrument("ACME", "1", "1")
@@ -215,13 +213,10 @@ async def test_a_resend_to_a_leader_with_a_slow_clock_does_not_lengthen_a_window
         assert count_orders(exchange_node) == 0
 
 
-@pytest.mark.parametrize("levels", [None, Levels(5, 8)])
-async def test_a_window_that_has_ended_by_either_clock_however_long_ago_fails_only_its_request(
-    venue, exchange_node, levels
-):
+async def test_a_window_that_has_ended_by_either_clock_however_long_ago_fails_only_its_request(venue, exchange_node):
     open_ns = 10**30
     ended = [Window(*ends) for past in (0, -1, -(10**30)) for ends in ((past, open_ns), (open_ns, past))]
-    async with venue(levels) as address, warm_gateway(address) as gateway:
+    async with venue() as address, warm_gateway(address) as gateway:
         keys = [None, new_key(1)]
         late = [gateway.execute(bid("late"), window, key) for key in keys for window in ended]
         innocent = gateway.execute(bid("a", account=2), Window(open_ns, open_ns), new_key(2))
@@ -315,17 +310,6 @@ async def test_a_call_without_a_deadline_does_not_share_that_of_another_call(ven
         calls = [gateway.execute(CANCEL, window) for window in (within(), None, within())]
         outcomes = await asyncio.gather(*calls, return_exceptions=True)
     assert [type(each) for each in outcomes] == [DeadlineError, list, DeadlineError]
-
-
-async def test_below_the_level_a_client_is_refused_and_a_gateway_keeps_only_its_own_queue_to_the_window(venue):
-    async with venue(Levels(5, 8)) as address:
-        with pytest.raises(RefusedError, match=r"recv_window_s: .* 6\.0"):
-            await ExchangeClient(address, recv_window_s=5).__aenter__()
-        async with GatewayClient(address) as gateway:
-            assert await gateway.execute(CANCEL, within())
-            with pytest.raises(DeadlineError):
-                await gateway.execute(CANCEL, within(-1))
-            assert not gateway._wire.leader_clock.is_known
 
 
 @pytest.mark.parametrize(

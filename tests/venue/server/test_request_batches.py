@@ -12,7 +12,6 @@ from matchengine import DeadlineError, fundings
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch
 from matchengine.exchange.grants import pack_traders
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
@@ -35,9 +34,8 @@ def venue(serving, make_node):
     """``async with venue() as (gateway, node, channel)``; both accounts have funds, and the gateway knows ACME."""
 
     @asynccontextmanager
-    async def start(levels=None):
+    async def start():
         node = make_node()
-        node.machine.levels = levels or node.machine.newest_levels
         async with serving(node, exchange_services) as channel, ExchangeClient(node.served_at) as operator:
             await operator.add_instrument("ACME", "0.01", "1")
             await operator.add_asset("USD", 2)
@@ -127,9 +125,8 @@ async def test_the_leader_passes_the_journals_reports_on_without_translating_the
         assert not response.reports
 
 
-@pytest.mark.parametrize("levels", [None, Levels(5, 8)])
-async def test_a_repetition_gets_its_first_reports_and_does_not_disturb_the_others(venue, levels):
-    async with venue(levels) as (gateway, node, _):
+async def test_a_repetition_gets_its_first_reports_and_does_not_disturb_the_others(venue):
+    async with venue() as (gateway, node, _):
         first = [request(1, order("a")), request(2, order("b"), order("c"))]
         _, reports = await together(gateway, first)
         twice = request(3, order("d"))

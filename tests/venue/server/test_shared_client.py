@@ -10,11 +10,9 @@ from matchengine import BUY, SELL, ExchangeClient
 from matchengine.errors import (
     BusyError,
     DeadlineError,
-    RefusedError,
     SessionClosedError,
     SessionExpiredError,
 )
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import CloseSessionRequest
@@ -161,15 +159,6 @@ async def test_a_late_call_leaves_its_id_free_and_a_late_repetition_gets_the_rep
         with pytest.raises(DeadlineError):
             await buy(one, "a")
         assert await buy(other, "a") == await buy(one, "a")
-
-
-async def test_an_id_is_refused_below_its_level(workers, make_node):
-    node = make_node()
-    node.machine.levels = Levels(3, 6)
-    async with workers(node) as (one, _, _):
-        with pytest.raises(RefusedError, match=r"request_id: this needs feature level 6\.7"):
-            await buy(one, "a")
-        assert await sold(one) == 0
 
 
 # --- sessions ------------------------------------------------------------------------------

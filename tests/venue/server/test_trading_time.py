@@ -10,7 +10,6 @@ import pytest
 import memory_backend
 from matchengine.errors import RefusedError
 from matchengine.export.following import ExportPosition, index_behind
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
@@ -69,14 +68,11 @@ async def test_a_calendar_is_set_assigned_read_and_removed(venue):
         assert not (await reader.calendars()).calendars
 
 
-async def test_special_days_need_their_level(venue, monkeypatch):
+async def test_a_calendar_keeps_its_special_days(venue):
     phases = [*NEVER_OPEN["phases"], "fri 2027-11-24: 00:00 pre-open, 13:00 day-end"]
-    async with venue() as (client, reader, node):
+    async with venue() as (client, reader, _):
         await client.set_calendar("X", phases=phases)
         assert (await reader.calendars("X")).calendars[0].definition.phases == phases
-        monkeypatch.setattr(type(node.feature_levels), "active", Levels(4, 7))
-        with pytest.raises(RefusedError, match=r"phases by date or weekday: this needs feature level 0\.8"):
-            await client.set_calendar("Y", phases=phases)
 
 
 async def test_an_instrument_that_cannot_open_without_a_trade_is_listed(venue):
@@ -129,10 +125,3 @@ async def test_an_export_does_not_go_back_to_reports_with_a_wrong_time(venue):
         _, exported, following = (await reader.past_reports()).reports
         position = ExportPosition("lost", exported.index, exported.exchange_time)
         assert exported.index <= await index_behind(reader, position) < following.index
-
-
-async def test_an_older_level_is_named(venue, monkeypatch):
-    async with venue() as (client, _, node):
-        monkeypatch.setattr(type(node.feature_levels), "active", Levels(3, 7))
-        with pytest.raises(RefusedError, match=r"the repair of time: this needs feature level 4\.7"):
-            await client.repair_time()
