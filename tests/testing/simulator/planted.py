@@ -38,7 +38,6 @@ plain = like(
     has_money=False,
     has_own_rates=False,
     has_futures=False,
-    has_late_futures=False,
     shares_reads=False,
     has_routed_clients=False,
     has_gateways=False,

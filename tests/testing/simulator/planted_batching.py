@@ -6,7 +6,6 @@ from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.commands.machine_commands import BatchedCommands, BatchingStream
 from matchengine.replication.client.reads.queries import BatchedQueries, _Query
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.grouped_commands import GroupLimits
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.server.applied_commands import _answers_that_join
@@ -17,7 +16,7 @@ FAILOVERS = (F.SUCCESSION, F.TRANSFER, F.KILL)
 #: The disks are slow, so that a change of the leader mostly meets a batch in flight.  The entries are small, so that
 #: a part of a batch can be committed without the rest.
 failing_over = like(
-    library_levels=(GROUPED_COMMANDS,), client_count=1, sleeps=False, burst=1, timing=FAST, learners=0, grows=False,
+    client_count=1, sleeps=False, burst=1, timing=FAST, learners=0, grows=False,
     fault_gap_us=400 * MS, think_us=150 * MS, disk_latency=(10 * MS, 60 * MS), session_limits=SessionLimits(),
     group_limits=GroupLimits(large_bytes=200, entry_bytes=400),
 )  # fmt: skip

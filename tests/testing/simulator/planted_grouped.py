@@ -3,7 +3,6 @@
 from planting import F, Planted, around, edited, like, nothing, replaced, steady
 from plants import execute_again_at_once
 
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
 from matchengine.replication.ingress.group_commit import GroupCommit
 from matchengine.replication.ingress.grouped_commands import GroupedCommands, GroupLimits
 from matchengine.replication.sessions import SessionLimits
@@ -12,9 +11,9 @@ from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
 #: Clients send much at once, and commands have to wait for an entry.
-grouping = like(steady, library_levels=(GROUPED_COMMANDS,), group_limits=GroupLimits(), burst=40)
+grouping = like(steady, group_limits=GroupLimits(), burst=40)
 slow = like(grouping, disk_latency=(20 * MS, 250 * MS))
-compressing = like(grouping, library_levels=(COMPRESSED_COMMANDS,), group_limits=GroupLimits(large_bytes=200))
+compressing = like(grouping, group_limits=GroupLimits(large_bytes=200))
 
 GROUPED = (
     # --- the entry ---
@@ -55,13 +54,7 @@ GROUPED = (
             replaced(GroupCommit, "_limit_wait", nothing), (), habits=slow),
     Planted("the timer of the group commit is set only once", "", "short waits",
             edited(GroupCommit.begin, {"self._timer = None": "pass"}), (), habits=slow),
-    Planted("commands are gathered before the feature level allows it", "", "progress",
-            edited(GroupedCommands.propose, {"level < GROUPED_COMMANDS": "False"}), (),
-            habits=like(grouping, library_levels=()), saying="refused: .*MALFORMED"),
     # --- compressed commands ---
-    Planted("commands are compressed before the feature level allows it", "", "progress",
-            edited(GroupedCommands.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),
-            habits=like(compressing, library_levels=(GROUPED_COMMANDS,)), saying="refused: .*MALFORMED"),
     Planted("compressed commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._compressed, {
                 "self._command(entry, command)":

@@ -4,14 +4,13 @@ from planted_batching import FAILOVERS, failing_over
 from planting import Planted, edited, like, several
 
 from matchengine.replication.client.commands.sessionless import execute_batch
-from matchengine.replication.contracts.levels import REQUEST_TABLES
 from matchengine.replication.server.request_ids import RequestIds as LeaderIds
 from matchengine.replication.sessions import SessionLimits
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.request_ids import RequestIds as ClientIds
 
 #: With less memory, ids would be forgotten within a run.
-with_ids = like(library_levels=(REQUEST_TABLES,), session_limits=SessionLimits())
+with_ids = like(session_limits=SessionLimits())
 failing_over_with_ids = like(failing_over, with_ids, client_count=2)
 
 

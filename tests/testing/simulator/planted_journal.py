@@ -2,7 +2,6 @@
 
 from planting import LAGGING, LOSING, F, Planted, edited, like, nothing, replaced, steady, steady_short
 
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.replica.applier import freeze
 from matchengine.testing.simulator.context import SmallSteps
 from matchengine.testing.simulator.timeline import MS
@@ -14,7 +13,7 @@ from matchengine.venue.journal_repair import JournalRepair, whole_batches
 
 _SMALL_TABLES = SmallSteps(table_bytes=8000)
 recording = like(steady_short, retention=_SMALL_TABLES)
-grouping = like(steady, retention=_SMALL_TABLES, library_levels=(GROUPED_COMMANDS,), burst=40)
+grouping = like(steady, retention=_SMALL_TABLES, burst=40)
 
 JOURNAL = (
     # --- crashes ---

@@ -165,7 +165,7 @@ KNOWN = (
             replaced(snapshot, "_frozen_sessions", lambda table: iter(())), LAGGING, habits=short_logs),
     Planted("sessions expire by each node's own clock", "thesis 6.3", "state-machine safety",
             several(around(SessionMachine, "_expire", expire_by_own_clock), around(Witness, "__init__", remember_host)),
-            (F.CLOCK_JUMP,), 3, 20000, habits=like(short_sessions, work_latency=USUAL_WORK, library_levels=())),
+            (F.CLOCK_JUMP,), 3, 20000, habits=like(short_sessions, work_latency=USUAL_WORK)),
     Planted("non-voters count as voters", "", "real majorities",
             replaced(Configuration, "voters", lambda self: tuple(s.id for s in self.servers)),
             ELECTIONS, habits=learning, seed=11),

@@ -13,14 +13,13 @@ from matchengine.exchange.reference.funds import Funds, cost, own_hold
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.triggers import Triggers
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.sessions.keyed import FirstAnswers
 from matchengine.testing.simulator.timeline import MS
 
 funded = like(
-    steady, library_levels=(GROUPED_COMMANDS,), has_money=True, client_count=4, sleeps=False, timing=FAST,
-    disk_latency=(60, 3 * MS), learners=0, burst=4, has_futures=False, has_late_futures=False, has_own_rates=False,
+    steady, has_money=True, client_count=4, sleeps=False, timing=FAST,
+    disk_latency=(60, 3 * MS), learners=0, burst=4, has_futures=False, has_own_rates=False,
 )  # fmt: skip
 with_cashier = like(funded, has_gateways=True)
 

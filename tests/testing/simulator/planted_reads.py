@@ -4,12 +4,11 @@ from planting import ELECTIONS, F, Planted, around, edited, like, never, replace
 from plants import join_round
 
 from matchengine.replication.client.nodes.read_queue import ReadQueue
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.venue.server import accounts, market_data
 
-sharing = like(steady, library_levels=(GROUPED_COMMANDS,), shares_reads=True)
+sharing = like(steady, shares_reads=True)
 #: A message arrives while the one before it waits for its confirmation.
 hurried = like(sharing, think_us=5000)
 

@@ -11,7 +11,7 @@ from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
 
 batching = like(
-    steady, has_gateways=True, library_levels=(), client_count=2, sleeps=False, timing=FAST, learners=0, burst=4,
+    steady, has_gateways=True, client_count=2, sleeps=False, timing=FAST, learners=0, burst=4,
     disk_latency=(60, 3 * MS), session_limits=SessionLimits(),
 )  # fmt: skip
 forgetful = like(batching, session_limits=SessionLimits(first_answers_bytes=3000))

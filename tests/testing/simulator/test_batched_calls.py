@@ -20,7 +20,7 @@ from simulated_loop import SimulatedLoop
 from store_workload import KEYS, StoreWorkload
 
 from matchengine.replication.server import applied_commands
-from matchengine.testing.simulator import Plan, operators, run
+from matchengine.testing.simulator import Plan, run
 from matchengine.testing.simulator.rules import RULES
 from matchengine.testing.simulator.timeline import SECOND, Timeline
 from matchengine.testing.simulator.world import World
@@ -53,7 +53,6 @@ def batching_clients(monkeypatch):
     around(World, "start", start)(monkeypatch)
     monkeypatch.setattr(applied_commands, "SLICE_BYTES", SLICE_BYTES)
     monkeypatch.setattr(applied_commands, "slices", partial(applied_commands.slices, size=SLICE_BYTES))
-    monkeypatch.setattr(operators, "_RAISED_US", SECOND)  # batches need a feature level, and a run is short
     yield
     end_loop()
 

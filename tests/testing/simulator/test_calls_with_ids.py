@@ -23,11 +23,10 @@ from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.nodes import connecting
 from matchengine.replication.server import own_session
 from matchengine.replication.sessions import MAX_SESSION_ID
-from matchengine.testing.simulator import Plan, operators, run
+from matchengine.testing.simulator import Plan, run
 from matchengine.testing.simulator.grant_rules import GrantedAccounts
 from matchengine.testing.simulator.rules import ExactlyOnce
 from matchengine.testing.simulator.session_rules import OwnAnswers
-from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
 from matchengine.venue.client import request_ids
@@ -94,7 +93,6 @@ def clients_with_ids(monkeypatch):
     # In a simulated process, a witness stands between the sessions and the exchange.
     monkeypatch.setattr(order_entry, "recorded_exchange_of", lambda node: node.process.user)
     monkeypatch.setattr(order_entry, "engine_of", lambda node: node.process.user.engine)
-    monkeypatch.setattr(operators, "_RAISED_US", SECOND)  # ids need a feature level, and a run is short
     yield
     end_loops()
 

@@ -6,12 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from matchengine.errors import MatchEngineError
-from matchengine.testing.simulator import Plan, clients, context, operators, order_entry, run, services
+from matchengine.testing.simulator import Plan, clients, context, order_entry, run, services
 from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
-from tiers import ci
 
 
 def test_one_good_address_is_enough(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -70,22 +69,14 @@ def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pyte
 
 
 @pytest.mark.usefixtures("clusters")
-@pytest.mark.parametrize("levels", [(1, 2), *ci([((),), ((1,),), ((2,),)])])
-def test_commands_of_many_sessions_share_entries_at_level_2_only(
-    levels: tuple[int, ...], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_commands_of_many_sessions_share_entries() -> None:
     """Of the commands that clients send under faults, many have no entry of their own."""
-    monkeypatch.setattr(context, "_LEVELS", (levels,))
-    monkeypatch.setattr(operators, "_RAISED_US", SECOND)
     counts: Counter[str] = Counter()
     for seed in (1, 2):  # in the second, clients send much at once
         result = run(Plan(seed, 4000))
         assert result.failure is None
         counts.update(result.counts)
-    if 2 in levels:
-        assert counts["gathered"] > counts["acknowledged"] / 20
-    else:
-        assert counts["gathered"] == 0
+    assert counts["gathered"] > counts["acknowledged"] / 20
 
 
 def test_shared_reads_are_answered_and_refused_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,6 +11,7 @@ from planting import LAGGING, like, with_habits
 from matchengine.exchange import money_codec
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import KIND_ORDERS
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
@@ -37,7 +38,7 @@ def test_random_orders_do_everything() -> None:
         for client in (1, 2, 3):
             data = workload.command(chance, client, number, workload.read(exchange, 0))
             stamp, name = EPOCH_NS + number * STEP_NS, "" if is_administrator(client) else f"trader {trader_of(client)}"
-            exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=6, client=name)])
+            exchange.apply([Entry(number, 1, data=data, appended_at=stamp, level=NEWEST_LEVEL, client=name)])
         for instrument in exchange.engine.instruments[-2:]:
             unset = {rule for rule in unset if not exchange.engine.rule(instrument.number, rule)}
     assert not unset
@@ -96,7 +97,7 @@ def test_money_moves_in_every_way_through_faults(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.ci
 def test_contracts_trade_in_every_way_through_faults_and_an_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    with_habits(like(with_futures, has_late_futures=True, has_gateways=True))(monkeypatch)
+    with_habits(like(with_futures, has_minimum_levels=True, has_gateways=True))(monkeypatch)
     kinds = ("fills", "reduce-only fills", "reduce-only cuts", "triggers", "commands without margin", "funding")
     kinds += ("cross liquidations", "isolated liquidations", "margin_call", "margin_type")
     wanted = {f"futures: {kind}" for kind in kinds}

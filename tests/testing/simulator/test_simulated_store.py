@@ -5,11 +5,8 @@ from collections import Counter
 import pytest
 from planted import check_caught
 from planted_store import STALE_READS, STORE
-from planting import like, with_habits
 from store_workload import StoreWorkload
 
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS
-from matchengine.store.machine import LEASE_CHECKS
 from matchengine.testing.simulator import Plan, failure_report, run, shrink
 from tiers import ci, nightly
 
@@ -22,19 +19,11 @@ def counts_of(plan):
     return Counter(result.counts)
 
 
-@pytest.mark.parametrize("seed", [2, *nightly([3])])
+@pytest.mark.parametrize("seed", [2, *ci([1]), *nightly([3, 5, 6, 7, 8])])
 def test_every_rule_holds(seed):
     counts = counts_of(Plan(seed, steps=4000, nodes=3))
     for what in ("histories: yes", "fenced commands", "watched results", "commands of timers"):
         assert counts[what], what
-
-
-@pytest.mark.parametrize("seed", [*ci([1]), *nightly([2, 3, 5, 6, 7, 8])])
-def test_every_rule_holds_when_the_level_rises_to_the_checks_of_leases(seed, monkeypatch):
-    with_habits(like(library_levels=(GROUPED_COMMANDS, LEASE_CHECKS)))(monkeypatch)
-    counts = counts_of(Plan(seed, steps=4000, nodes=3))
-    assert counts["levels raised"] == 2
-    assert counts["commands of timers"]
 
 
 @pytest.mark.nightly

@@ -16,7 +16,6 @@ from matchengine.exchange.calendars import DAY_END, SCHEDULED_PHASES, CalendarAc
 from matchengine.exchange.codec import CommandRecord, pack_batch, pack_batch_header
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.layout import KIND_TIME
-from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.money_codec import (
     MAX_REQUESTS,
     AssetNaming,
@@ -105,8 +104,8 @@ class BackOffice(SimulatedClient):
             self.context.timeline.after(0, self.submit)
 
     def _is_setting_up(self) -> bool:
-        """Whether trading waits for it, and it can do something about that."""
-        return self._exchange.engine.level >= BALANCES and (not self._next or bool(self._without_assets()))
+        """Whether trading waits for it."""
+        return not self._next or bool(self._without_assets())
 
     def _listed(self) -> dict[int, int]:
         """The instruments that are listed, each with the base asset that is meant for it."""
@@ -126,7 +125,7 @@ class BackOffice(SimulatedClient):
     def _plan(self) -> Iterator[bytes]:
         """The batches of its next task, or none if that is funding."""
         engine, leader = self._exchange.engine, self._cluster.leader()
-        if missing := ASSETS[len(engine.assets) :]:  # they are refused until the level has risen
+        if missing := ASSETS[len(engine.assets) :]:
             yield from (pack_asset(f"COIN{self.submitted}.{asset}", self._decimals) for asset in missing)
             return
         if leader is not None and engine.time > leader.now_ns() + _SECOND_NS:
@@ -134,7 +133,7 @@ class BackOffice(SimulatedClient):
             yield pack_batch_header(KIND_TIME, 0)
         if not self._next:
             yield self._funding()
-        yield from self._rate_changes.draw(engine, [*self._listed()])
+        yield from self._rate_changes.draw([*self._listed()])
         for instrument, base in self._listed().items():
             if instrument in self._without_assets() and not self.queue:
                 yield from self._naming(instrument, base)

@@ -9,11 +9,9 @@ from typing import Final
 
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, Definition, pack_definition
 from matchengine.exchange.funding import AUTO_SOURCE
-from matchengine.exchange.levels import FUNDING_GROUPS
 from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_funding
 from matchengine.exchange.spot_listing import SpotListing
 from matchengine.exchange.types import MovementKind
-from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.ingress.request_ids import key_name, private_name
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.replication.sessions.keyed import IdempotencyKey
@@ -51,9 +49,8 @@ class Cashier(SimulatedClient):
         self._first_answers: dict[bytes, SessionAnswer] = {}
 
     def submit(self) -> None:
-        """See :class:`SimulatedClient`; it waits until the cluster has the levels and the assets."""
-        has_levels = self._oracle.library_level >= OWNED_KEYS and self._oracle.level >= FUNDING_GROUPS
-        if has_levels and len(self._exchange.engine.assets) >= len(ASSETS):
+        """See :class:`SimulatedClient`; it waits until the cluster has the assets."""
+        if len(self._exchange.engine.assets) >= len(ASSETS):
             super().submit()
 
     def _command(self) -> bytes:

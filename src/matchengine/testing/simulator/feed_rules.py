@@ -6,11 +6,10 @@ from typing import Final
 
 import msgspec
 
-from matchengine.exchange.codec import REPORT_BYTES, batch_header, unpack_batch
+from matchengine.exchange.codec import batch_header, unpack_batch
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.grants import unpack_traders
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_TRADERS
-from matchengine.exchange.levels import FAIR_CONTRACTS, REPORTED_ADMISSIONS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, FuturesFlag
 from matchengine.replication.raft.types import Entry
@@ -128,8 +127,6 @@ class FollowedFeeds(Checker):
     def _compare(self, subscriber: _Subscriber, process: SimulatedProcess, step: Step) -> None:
         feed = subscriber.feed
         expected = self._judge.steps.get((feed, subscriber.sequence))
-        if expected is not None and (feed, expected.sequence) in self._judge.unreported:
-            step = msgspec.structs.replace(step, records=step.records[: len(expected.records)])
         if step != expected:
             self.broken(f"{process.id} goes on with {step} in {feed} behind {subscriber.sequence}, not {expected}")
         subscriber.sequence = step.sequence
@@ -150,11 +147,11 @@ class FollowedFeeds(Checker):
 
 
 def _exchange_of(process: SimulatedProcess) -> RecordedExchange | None:
-    """The exchange of a process; None while it cannot be read, or has no sequences or instruments yet."""
+    """The exchange of a process; None while it cannot be read, or has no instruments yet."""
     machine = process.user
     if not isinstance(machine, RecordedExchange) or not process.replica.machine_is_readable:
         return None
-    return machine if machine.engine.level and len(machine.engine.instruments) > 1 else None
+    return machine if len(machine.engine.instruments) > 1 else None
 
 
 class _Subscriber:
@@ -207,9 +204,9 @@ class _Subscriber:
 
 
 def _step_of(record: bytes) -> Step:
-    """A full report as a step.  Below level 7, what it has beyond these fields depends on a node's last restore."""
+    """A full report as a step."""
     report = unpack_full_report(record)
-    return Step(report.sequence - 1, report.sequence, report.index, report.exchange_time, record[:REPORT_BYTES])
+    return Step(report.sequence - 1, report.sequence, report.index, report.exchange_time, record)
 
 
 def _counts_in_book(report: FullReport, batch: ExecutedBatch, *, is_contract: bool) -> bool:
@@ -222,7 +219,7 @@ def _counts_in_book(report: FullReport, batch: ExecutedBatch, *, is_contract: bo
         return not report.futures.flags & (FuturesFlag.CONDITIONAL | FuturesFlag.LIQUIDATION)
     if report.exec_type != ExecType.ALL_CANCELED:
         return True
-    if is_contract and batch.level >= FAIR_CONTRACTS:
+    if is_contract:
         return False
     orders = batch.command
     if batch_header(orders).kind == KIND_TRADERS:
@@ -240,8 +237,6 @@ class _Judge:
         self.sequences = defaultdict[_Feed, int](int)
         #: For each feed and sequence, the next step.
         self.steps: dict[tuple[_Feed, int], Step] = {}
-        #: Sequences at which a book has changed without a report.  The journal adds that to the step before.
-        self.unreported: set[tuple[_Feed, int]] = set()
         #: The symbol of each instrument, by its number.
         self._symbols: dict[int, str] = {}
 
@@ -251,8 +246,7 @@ class _Judge:
             self._symbols[instrument.number] = instrument.symbol
         for table in exchange.journal.view.tables:
             for batch in table.batches(self.index):
-                if batch.level:
-                    self._add(batch)
+                self._add(batch)
         self.index = exchange.index
 
     def _add(self, batch: ExecutedBatch) -> None:
@@ -264,12 +258,8 @@ class _Judge:
             is_contract = self._symbols.get(report.instrument) in _CONTRACT_SYMBOLS
             if _counts_in_book(report, batch, is_contract=is_contract):
                 report_counts[report.instrument] += 1
-            self._add_step(_AccountFeed(report.account), 1, batch, record[:REPORT_BYTES])
+            self._add_step(_AccountFeed(report.account), 1, batch, record)
         updates = _updates_by_instrument(batch)
-        if batch.level < REPORTED_ADMISSIONS:
-            for instrument in updates.keys() - report_counts.keys():
-                feed = _BookFeed(self._symbols[instrument])
-                self.unreported.add((feed, self.sequences[feed]))
         for instrument, count in report_counts.items():
             self._add_step(_BookFeed(self._symbols[instrument]), count, batch, updates[instrument])
 

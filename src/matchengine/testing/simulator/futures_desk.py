@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from matchengine.exchange.codec import CommandRecord, Definition, pack_batch
 from matchengine.exchange.futures.contracts import MAX_FUNDING_RATE, Bracket, ContractTerms, pack_listing
 from matchengine.exchange.layout import KIND_RULES
-from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.types import FuturesCommand, Phase, Rule
 from matchengine.replication.sessions import SessionAnswer
 from matchengine.testing.simulator.back_office import ASSETS
@@ -68,7 +67,7 @@ class FuturesDesk(SimulatedClient):
     def take(self, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
         """See :class:`SimulatedClient`; a run is short, so it goes on at once while trading waits for it."""
         super().take(ticket, sequence, answer)
-        can_set_up = self._engine.level >= FUTURES and bool(self._engine.assets)
+        can_set_up = bool(self._engine.assets)
         is_awaited = self._planned or (can_set_up and not self._is_set_up)
         if is_awaited and not self.context.is_closing:
             self.context.timeline.after(0, self.submit)
@@ -83,7 +82,7 @@ class FuturesDesk(SimulatedClient):
         chance = self._chance
         contracts = traded_contracts(self._engine)
         if len(contracts) < len(CONTRACTS):
-            # Until the level has risen and the asset is there, the listings are refused like the commands.
+            # Until the asset is there, the listings are refused like the commands.
             yield self._commands([_NO_CONTRACT])
             yield from map(self._listing, CONTRACTS)
             return
@@ -95,7 +94,7 @@ class FuturesDesk(SimulatedClient):
             self.context.skip_an_hour()
         if chance.happens(0.5):
             yield from self._operation(chance.choice(contracts))
-        yield from self._rate_changes.draw(self._engine, [each.number for each in contracts])
+        yield from self._rate_changes.draw([each.number for each in contracts])
         yield self._commands(contracts)
 
     def _commands(self, contracts: list[TradedInstrument]) -> bytes:

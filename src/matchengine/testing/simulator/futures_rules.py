@@ -16,7 +16,6 @@ from matchengine.exchange.futures.contracts import DEFAULT_FUNDING_RATE, WHOLE_F
 from matchengine.exchange.futures.state import State
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import KIND_RULES
-from matchengine.exchange.levels import FAIR_CONTRACTS
 from matchengine.exchange.queries import Asset
 from matchengine.exchange.types import (
     WHOLE_RATE,
@@ -44,13 +43,12 @@ _OUTSIDE_THE_BOOK: Final = FuturesFlag.CONDITIONAL | FuturesFlag.LIQUIDATION
 
 
 class _Batch(NamedTuple):
-    """A batch that a node has just executed, and its clearing house and machine level now."""
+    """A batch that a node has just executed, and its clearing house now."""
 
     data: bytes
     answer: bytes
     reports: Sequence[FullReport]
     state: State
-    level: int
 
 
 class _FuturesChecker(Checker):
@@ -70,7 +68,7 @@ class _FuturesChecker(Checker):
         assert isinstance(exchange, RecordedExchange)
         engine = exchange.engine
         if engine.futures.markets:
-            self._read(process, _Batch(entry.data, answer, last_reports(exchange, entry), engine.futures, engine.level))
+            self._read(process, _Batch(entry.data, answer, last_reports(exchange, entry), engine.futures))
 
     def _read(self, process: SimulatedProcess, batch: _Batch) -> None:
         raise NotImplementedError
@@ -225,8 +223,8 @@ class _Account:
 class RequiredMargin(_FuturesChecker):
     """After a batch, every position is above its maintenance margin, and none that was has been liquidated.
 
-    No order opens, and no transfer leaves, beyond the available amount; from the level FAIR_CONTRACTS on, an order that
-    closes at once needs no margin.  Funding is paid at its rate.
+    No order opens, and no transfer leaves, beyond the available amount; an order that closes at once needs no margin.
+    Funding is paid at its rate.
     """
 
     name = "margin"
@@ -236,7 +234,6 @@ class RequiredMargin(_FuturesChecker):
         self._contracts: dict[int, _Contract] = {}
         self._accounts = defaultdict[int, _Account](_Account)
         self._exempt = {FUND}
-        self._level = 0
         #: The positions of a group whose liquidation has begun.
         self._doomed: set[_Position] = set()
 
@@ -246,7 +243,6 @@ class RequiredMargin(_FuturesChecker):
             contract = self._contracts.setdefault(number, _Contract(listed.unit, listed.marks_per_tick))
             # The desk never lowers the rates, so a liquidation that was due just before a listing is also due after it.
             contract.brackets = listed.terms.brackets
-        self._level = batch.level
         has_rules = batch_header(batch.data).kind == KIND_RULES
         by_time = _count_by_time(batch) if has_rules else 0
         for report in batch.reports[:by_time]:
@@ -307,7 +303,7 @@ class RequiredMargin(_FuturesChecker):
         contract.orders.pop(report.order_id, None)
         only_lowers = before is not None and before.price == report.price and before.leaves_qty >= report.leaves_qty
         needs_margin = not part.flags & FuturesFlag.REDUCE_ONLY and report.account not in self._exempt
-        is_exit = self._level >= FAIR_CONTRACTS and _closes_at_once(position, report)
+        is_exit = _closes_at_once(position, report)
         is_checked = needs_margin and report.leaves_qty and not (only_lowers or is_exit)
         fault = _fault_of_order(account, position, report) if is_checked else ""
         if report.leaves_qty:

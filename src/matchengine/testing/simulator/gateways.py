@@ -1,7 +1,7 @@
 """Gateways, which send the requests of bots in batches, and the bots, which repeat requests at any gateway.
 
-Rules of this file.  A gateway uses a feature level only after the log has put it in force.  A repetition has the key
-and the deadline of its request, and a request without a key is never repeated.
+Rules of this file.  A repetition has the key and the deadline of its request, and a request without a key is never
+repeated.
 """
 
 from collections import deque
@@ -11,7 +11,6 @@ from typing import Final, cast
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, unpack_commands
 from matchengine.exchange.grants import pack_traders
 from matchengine.replication.client.batching import PROMPT_BATCHES
-from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES
 from matchengine.replication.sessions import SessionAnswer, SessionStatus
 from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, IdempotencyKey
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_DEADLINE, RequestTable, split_statuses
@@ -103,7 +102,7 @@ class Bots:
     def _deadline_ns(self) -> int:
         """By the leader's clock, which a gateway learns from its responses."""
         window_us = self._chance.choice(_WINDOWS_US)
-        if window_us is None or self._oracle.library_level < DEADLINES:
+        if window_us is None:
             return NO_DEADLINE
         leader = self._cluster.leader()
         now_ns = self._true_time_ns() if leader is None else leader.now_ns()
@@ -129,16 +128,10 @@ class SimulatedGateway(SimulatedClient):
         #: Requests whose key was used, and for whose first answer it has yet to ask.
         self._to_ask: deque[Request] = deque()
 
-    def submit(self) -> None:
-        """See :class:`SimulatedClient`; it waits until the cluster has keys."""
-        if self._checkers.oracle.library_level >= OWNED_KEYS:
-            super().submit()
-
     def _command(self) -> bytes:
         chance = self._chance
         bots = self._bots
-        has_tables = self._checkers.oracle.library_level >= REQUEST_TABLES
-        if self._to_ask or not has_tables or chance.happens(_ALONE):
+        if self._to_ask or chance.happens(_ALONE):
             request = self._to_ask.popleft() if self._to_ask else bots.with_key()
             requests = [request]
             message = GatewayMessage(_batch_of(requests), key=request.key, deadline_ns=request.deadline_ns)

@@ -18,7 +18,6 @@ from matchengine.exchange.layout import (
     KIND_TEXT_ORDERS,
     KIND_TRADERS,
 )
-from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.types import Reason
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.testing.simulator.checkers import Checker
@@ -36,17 +35,16 @@ _ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
 
 
 class _Grants(NamedTuple):
-    """The feature level after the entry at ``since``, and each trader with each account that is granted then."""
+    """Each trader with each account that is granted after the entry at ``since``."""
 
     since: Index
-    level: int
     granted: frozenset[tuple[str, int]]
 
 
 class GrantedAccounts(Checker):
     """From the entry of a revocation on, no command of the trader for that account is executed; granted ones are.
 
-    Each read of a message is judged by the grants of its own account.  Machine level 2 has brought this rule.
+    Each read of a message is judged by the grants of its own account.
     """
 
     name = "granted accounts"
@@ -58,7 +56,7 @@ class GrantedAccounts(Checker):
         #: For which trader a gateway sends each order, by its id; empty for none.
         self._traders: dict[int, str] = {}
         self._granted: frozenset[tuple[str, int]] = frozenset()
-        self._history = [_Grants(0, 0, self._granted)]
+        self._history = [_Grants(0, self._granted)]
         #: Which commands of a batch, by their positions, have to be refused.
         self._refused: dict[bytes, frozenset[int]] = {}
 
@@ -72,7 +70,7 @@ class GrantedAccounts(Checker):
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        if entry.level < 2 or not isinstance(process.user, RecordedExchange):
+        if not isinstance(process.user, RecordedExchange):
             return
         batch = entry.data
         if batch not in self._refused:
@@ -95,7 +93,7 @@ class GrantedAccounts(Checker):
     def applied(self, _process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
         """See :class:`Checker`."""
         if entry.index > self._history[-1].since:
-            self._history.append(_Grants(entry.index, self.oracle.level, self._granted))
+            self._history.append(_Grants(entry.index, self._granted))
 
     def judged(
         self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
@@ -104,10 +102,10 @@ class GrantedAccounts(Checker):
         what = f"{node} {'refuses' if is_refused else 'answers'} {question} of {client.identity} as of {index}"
         if index < known:
             self.broken(f"{what}, when {known} was known")
-        _, level, granted = self._history[bisect_right(self._history, index, key=attrgetter("since")) - 1]
+        _, granted = self._history[bisect_right(self._history, index, key=attrgetter("since")) - 1]
         role, name = client.identity.split()
-        traders = [name] if role == "trader" and level >= 2 else []
-        traders += [question.trader] if question.trader and level >= EVERY_ROUTE_LEVEL else []
+        traders = [name] if role == "trader" else []
+        traders += [question.trader] if question.trader else []
         lacks_grant = bool(question.account) and any((trader, question.account) not in granted for trader in traders)
         if is_refused != lacks_grant:
             self.broken(f"{what}, and {'a' if lacks_grant else 'no'} grant is missing")

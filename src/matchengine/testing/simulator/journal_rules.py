@@ -9,8 +9,6 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import DataDirError
-from matchengine.exchange.codec import REPORT_BYTES
-from matchengine.exchange.levels import RECORDED_ORDERS
 from matchengine.replication.raft.types import Index, Restored, ServerId
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.checkers import Checker
@@ -21,7 +19,6 @@ from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import ExecutedBatch, Gap
 from matchengine.venue.journal.view import JournalView, Part
 from matchengine.venue.journal_keeper import DIRECTORY
@@ -164,10 +161,8 @@ def _snapshot_index(process: SimulatedProcess) -> Index:
 
 
 def _content(batch: ExecutedBatch) -> tuple[object, ...]:
-    """All of a batch that is the same on every node: below level 7, a restore forgets what full reports add."""
+    """All of a batch that is the same on every node."""
     reports = b"".join(batch.reports)
-    if batch.level < RECORDED_ORDERS:
-        reports = b"".join(record[:REPORT_BYTES] for record in loops.split(reports))
     head = (batch.index, batch.time, batch.level, batch.appended_at, batch.client)
     return (*head, batch.command, reports, b"".join(batch.updates), batch.marks)
 

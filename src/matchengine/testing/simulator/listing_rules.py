@@ -113,7 +113,7 @@ class ListedInstruments(Checker):
         tick = defined.tick_size * 10 ** (_DECIMALS - defined.price_decimals)
         new = _Listed(len(self._listed) + 1, tick, defined.lot_size * 10 ** (_DECIMALS - defined.quantity_decimals))
         old = self._latest.get(symbol)
-        right = self._reasons(action if entry.level > 2 or not action else None, old, new)
+        right = self._reasons(action, old, new)
         if reason not in right:
             self.broken(f"{process.id} answers {Listing(action).name} of {symbol.decode()} with {Reason(reason).name}")
         if reason:
@@ -144,10 +144,8 @@ class ListedInstruments(Checker):
         if not reason:
             self._listed.setdefault(number, _Listed(number, tick=1, lot=1))
 
-    def _reasons(self, action: int | None, old: _Listed | None, new: _Listed) -> tuple[Reason, ...]:
-        """How a definition may be answered; ``action`` is None if there is no such thing at that level."""
-        if action is None:
-            return (Reason.INVALID_INSTRUMENT,)
+    def _reasons(self, action: int, old: _Listed | None, new: _Listed) -> tuple[Reason, ...]:
+        """How a definition may be answered."""
         if action == Listing.ADD:
             return (Reason.NONE if old is None or old.is_delisted else Reason.DUPLICATE_INSTRUMENT,)
         if old is None or old.is_delisted:

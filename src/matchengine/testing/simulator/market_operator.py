@@ -1,6 +1,6 @@
 """What the operator of the exchange does: instruments that come, change and go, their rules, and grants of accounts.
 
-Rules of this file. No two batches are equal.  Exchanges below machine level 3 reject most of them.
+Rules of this file. No two batches are equal.
 """
 
 from collections.abc import Sequence

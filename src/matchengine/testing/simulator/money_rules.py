@@ -19,7 +19,6 @@ from matchengine.exchange.layout import (
     KIND_INSTRUMENT_ASSETS,
     KIND_SPOT_LISTING,
 )
-from matchengine.exchange.levels import FAIR_BUSTS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import FundingRequest, MoneyOutcome, unpack_funding, unpack_outcomes
@@ -130,11 +129,9 @@ class ConservedMoney(Checker):
             self.context.count("busts")
 
     def _refunding_account(self, engine: MatchingEngine, instrument: int) -> int:
-        """From the level FAIR_BUSTS on, the fee account of the symbol's latest instrument with the same assets."""
+        """The fee account of the symbol's latest instrument with the same assets."""
         traded = self._assets[instrument]
         assert traded is not None
-        if engine.level < FAIR_BUSTS:
-            return traded.fee_account
         symbols = {each.number: each.symbol for each in engine.instruments}
         listings = [self._assets.get(number) for number in sorted(symbols) if symbols[number] == symbols[instrument]]
         *_, latest = (each for each in listings if each and (each.base, each.quote) == (traded.base, traded.quote))

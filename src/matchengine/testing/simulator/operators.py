@@ -8,9 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from matchengine.errors import UnknownOutcomeError
-from matchengine.exchange.levels import FUTURES
 from matchengine.replication.contracts.backend import Failure, Outcome
-from matchengine.replication.contracts.levels import OWNED_KEYS, REQUEST_TABLES, Levels
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.quorum import majority
@@ -24,7 +22,7 @@ from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.unsafe_wipes import could_found_again
 
 _ROUND_US: Final = 500 * MS
-#: After what time an operator raises the feature levels, again and again.
+#: The longest time after which an operator raises the feature levels.
 _RAISED_US: Final = 6 * SECOND
 #: How often an operator asks for two changes at once.
 _HASTE: Final = 0.3
@@ -62,9 +60,10 @@ class Operator:
         self._pending: dict[int, tuple[ChangeMembership, int]] = {}
         self._changes = 0
         cluster.timeline.after(_ROUND_US, self._round)
-        #: The process that has been asked to raise the levels and has not answered, with the level and the step.
-        self._raising: tuple[SimulatedProcess, int, int] | None = None
-        self._raise_levels_soon(0)
+        #: The process that has been asked to raise the levels and has not answered.
+        self._raising: SimulatedProcess | None = None
+        if cluster.has_minimum_levels:
+            cluster.timeline.after(self._chance.skewed(0, _RAISED_US), self._raise_levels)
 
     # --- looking after ---------------------------------------------------------------------
 
@@ -74,45 +73,28 @@ class Operator:
             if host.process is None and not host.damaged and cluster.timeline.now >= host.down_until:
                 host.start()
         self._replace_damaged()
-        if self._raising is not None and self._raising[0].ended:
-            _, library, step = self._raising
+        if self._raising is not None and self._raising.ended:
             self._raising = None
-            self._raise_levels(library, step)
+            self._raise_levels()
         cluster.timeline.after(_ROUND_US, self._round)
 
-    def _raise_levels_soon(self, step: int) -> None:
-        levels = self._cluster.library_levels
-        longest_us = _RAISED_US
-        if self._cluster.has_late_futures:
-            levels = (levels[0], *levels)
-        if self._cluster.has_gateways:
-            levels += (OWNED_KEYS, REQUEST_TABLES)
-            longest_us //= len(levels)
-        if step < len(levels):
-            # Money needs the newest level, and a run is short.
-            delay_us = 0 if self._cluster.has_money and not step else self._chance.skewed(0, longest_us)
-            self._cluster.timeline.after(delay_us, self._raise_levels, levels[step], step)
-
-    def _raise_levels(self, library: int, step: int) -> None:
-        """Raise the cluster's feature levels, again and again until the leader has done so."""
+    def _raise_levels(self) -> None:
+        """Raise the cluster's feature levels to the newest, again and again until the leader has done so."""
         leader = self._cluster.leader()
         process = None if leader is None else leader.process
 
         def done(outcome: Outcome | Failure) -> None:
             self._raising = None
             if isinstance(outcome, Failure):
-                self._cluster.timeline.after(_ROUND_US, self._raise_levels, library, step)
+                self._cluster.timeline.after(_ROUND_US, self._raise_levels)
             else:
                 self._cluster.count("levels raised")
-                self._raise_levels_soon(step + 1)
 
         if process is None:
-            self._cluster.timeline.after(_ROUND_US, self._raise_levels, library, step)
+            self._cluster.timeline.after(_ROUND_US, self._raise_levels)
         else:
-            stays_below_futures = self._cluster.has_late_futures and not step
-            levels = Levels(library, FUTURES - 1 if stays_below_futures else process.sessions.newest_levels.machine)
-            self._raising = process, library, step
-            process.enter(process.replica.propose, raise_levels_envelope(levels), done)
+            self._raising = process
+            process.enter(process.replica.propose, raise_levels_envelope(process.sessions.newest_levels), done)
 
     def _replace_damaged(self) -> None:
         leader = self._cluster.leader()

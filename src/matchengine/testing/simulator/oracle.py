@@ -53,16 +53,6 @@ class Oracle:
         return command if codec is None or self._context.program.run(codec.refusal_of, command) is None else REFUSAL
 
     @property
-    def level(self) -> int:
-        """The machine's feature level after the newest entry."""
-        return self._machine.levels.machine
-
-    @property
-    def library_level(self) -> int:
-        """The library's feature level after the newest entry."""
-        return self._machine.levels.library
-
-    @property
     def last_index(self) -> Index:
         """The index of the newest entry."""
         return self._last
@@ -108,9 +98,10 @@ class Oracle:
         return (commands[place].data, answers_in(answer, len(commands))[place]) if place < len(commands) else None
 
     def _new_machine(self) -> SessionMachine:
-        return SessionMachine(
-            self._context.workload.machine(), self._context.session_limits, context=self._context.program
-        )
+        context = self._context
+        machine = SessionMachine(context.workload.machine(), context.session_limits, context=context.program)
+        context.set_first_levels(machine, machine.inner)
+        return machine
 
     def _machine_at(self, command: Index) -> SessionMachine:
         """A machine that has executed everything up to ``command``: of the past only restored nodes are asked."""

@@ -7,8 +7,6 @@ from matchengine.exchange.bounds import OWN_RATES
 from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.futures.contracts import MAX_FEE
 from matchengine.exchange.layout import KIND_RULES
-from matchengine.exchange.levels import ACCOUNT_FEES
-from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import NO_OWN_RATE, CommandType
 from matchengine.testing.simulator.context import Context
 
@@ -23,7 +21,7 @@ _MAX_COMMANDS: Final = 4
 
 
 class RateChanges:
-    """Draws from a stream of its own, and only from the level ACCOUNT_FEES on, so it changes no run below that."""
+    """Draws from a stream of its own, so it changes none of its client's other choices."""
 
     def __init__(self, context: Context, client: int, accounts: Sequence[int], rates: Sequence[int]) -> None:
         self._context = context
@@ -33,9 +31,9 @@ class RateChanges:
         #: Makes each batch differ from all others.
         self._last_id = client << 48
 
-    def draw(self, engine: MatchingEngine, instruments: Sequence[int]) -> Iterator[bytes]:
+    def draw(self, instruments: Sequence[int]) -> Iterator[bytes]:
         """Now and then, a batch that sets or removes a few rates in these instruments."""
-        can_change = self._context.has_own_rates and engine.level >= ACCOUNT_FEES and instruments
+        can_change = self._context.has_own_rates and instruments
         if can_change and self._chance.happens(_CHANGES):
             count = self._chance.randrange(1, _MAX_COMMANDS + 1)
             yield pack_batch(b"".join(self._command(instruments).pack() for _ in range(count)), KIND_RULES)

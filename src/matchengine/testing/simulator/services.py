@@ -12,7 +12,6 @@ from matchengine.errors import MatchEngineError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
-from matchengine.replication.contracts.levels import REQUEST_TABLES
 from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
@@ -31,7 +30,6 @@ from matchengine.replication.sessions import (
     MAX_SESSION_ID,
     SessionAnswer,
     SessionCommand,
-    SessionMachine,
     decode_answer,
 )
 from matchengine.testing.simulator.context import Moment
@@ -212,16 +210,12 @@ class _IngressNode:
 class _SimulatedCommands:
     """Commands of the workload; see :class:`matchengine.replication.ingress.contracts.Commands`."""
 
-    def __init__(self, node: _IngressNode, sessions: SessionMachine, requests: SessionRequests) -> None:
-        self._node = node
-        self._sessions = sessions
+    def __init__(self, requests: SessionRequests) -> None:
         self._requests = requests
 
     async def propose(self, request: SimulatedRequest) -> PendingOutcome:
         if not request.command.startswith(GATEWAY_MESSAGE):
             return await self._requests.propose(request, request.command)
-        if self._sessions.levels.library < REQUEST_TABLES:
-            await self._node.read_index()  # a new leader may not have applied the level that the gateway knows of
         sent = unpack_message(request.command)
         return await self._requests.propose(request, sent.batch, sent.key, sent.deadline_ns, table=sent.table)
 
@@ -248,7 +242,7 @@ class SimulatedServices:
         self.process = process
         self.node = _IngressNode(process, network)
         self._requests = SessionRequests(self.node, process.sessions)
-        self.commands = _SimulatedCommands(self.node, process.sessions, self._requests)
+        self.commands = _SimulatedCommands(self._requests)
         self.order_entry = SimulatedOrderEntry(process, self.node, self._requests)
         self._expiry = SessionExpiry(process.sessions, process.context.session_idle_us * 1000)
         self._expires_at = 0

@@ -162,7 +162,5 @@ class _ExchangeNode:
 
     @property
     def machine(self) -> SessionMachine:
-        """The exchange at its feature levels.  The process's own sessions hide it behind a witness."""
-        machine = SessionMachine(self._process.user)
-        machine.levels = self._process.sessions.levels
-        return machine
+        """The exchange in sessions of its own.  The process's own sessions hide it behind a witness."""
+        return SessionMachine(self._process.user)

@@ -1,7 +1,7 @@
 """Random orders of all kinds, so close to each other that they meet, are triggered, and end.
 
-Rules of this file. No two batches of a client are equal, because each has a ``cl_ord_id`` of its own. Exchanges below
-feature level 2 reject a part of the commands, and above it some are rejected as well.
+Rules of this file. No two batches of a client are equal, because each has a ``cl_ord_id`` of its own. The exchange
+rejects some of the commands.
 """
 
 from collections.abc import Sequence
@@ -211,8 +211,8 @@ def random_order(chance: Chance, client: int, cl_ord_id: int, instruments: Seque
             attributes=attributes,
         ).pack()
 
-    if traded.has_assets and chance.happens(0.2):  # assets show that the level has these kinds
-        how, attributes = _newer_kind(chance, usual - up * chance.randrange(0, _WIDTH))
+    if traded.has_assets and chance.happens(0.2):
+        how, attributes = _rare_kind(chance, usual - up * chance.randrange(0, _WIDTH))
         quantity *= usual if attributes.flags & AttributeFlag.BY_AMOUNT else 1
         return new(how, attributes)
     kind = chance.random()
@@ -229,7 +229,7 @@ def random_order(chance: Chance, client: int, cl_ord_id: int, instruments: Seque
     return new(how, _fitting_attributes(chance, *how, stop), chance.choice(_FLAGS))
 
 
-def _newer_kind(chance: Chance, good_price: int) -> tuple[tuple[int, int], Attributes]:
+def _rare_kind(chance: Chance, good_price: int) -> tuple[tuple[int, int], Attributes]:
     """A take-profit or trailing stop that waits for ``good_price``, an order by amount, or one for an auction."""
     waiting = Attributes(stop_price=2, trail=Trail.TICKS, min_quantity=good_price, flags=AttributeFlag.ACTIVATION)
     return chance.choice(

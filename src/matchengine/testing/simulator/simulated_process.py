@@ -241,6 +241,7 @@ class SimulatedProcess:
         witness_type = ExchangeWitness if isinstance(self.user, RecordedExchange) else ExecutionWitness
         witness = witness_type(self.user, self._executed, self._steps, self.keeper)
         self.sessions = SessionMachine(witness, context.session_limits, wrapped=self.user, context=context.program)
+        context.set_first_levels(self.sessions, self.user)
         self.machine: StateMachine = Witness(self.observer, self, self.sessions)
         self.disk = DiskQueue(self, context.timeline, host.disk)
         self.hint = AppliedHint(self.storage.data_dir, SimulatedWorker(self, context.timeline, host.disk), self.later)

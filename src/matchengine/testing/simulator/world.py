@@ -39,8 +39,8 @@ class World(Cluster):
         if self.has_gateways:
             bots = Bots(self)
             self.clients += [SimulatedGateway(self, bots, number) for number in GATEWAYS]
-        if self.has_money and self.has_gateways:  # only clusters with gateways reach the level of keys
-            self.clients.append(Cashier(self))
+            if self.has_money:  # the cashier's keys compete with those of the bots
+                self.clients.append(Cashier(self))
         self.watchers = [
             SimulatedWatcher(self.checkers, self.network, self.clients[number % self.client_count].id, number + 1)
             for number in range(getattr(workload, "watchers", 0))
