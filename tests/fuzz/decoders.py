@@ -430,7 +430,7 @@ def _batch_at_engine(data: bytes) -> None:
 def _typed_commands(data: bytes) -> None:
     request = exchange_pb2.SubmitRequest.FromString(data)
     engine = _engine()
-    packed = pack_commands(request.commands, engine.find_instrument, engine.level)
+    packed = pack_commands(request.commands, engine.find_instrument)
     assert check_gateway_orders(packed) == len(request.commands)
     answer = engine.execute(engine.grants.screened(packed, "gateway", engine.level), 3)
     response = exchange_pb2.SubmitResponse()

@@ -4,7 +4,6 @@ import pytest
 
 from matchengine import BUY, SELL
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.levels import CONDITIONS
 from matchengine.sync import ExchangeClient
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
@@ -78,4 +77,4 @@ def test_a_node_that_would_ignore_a_limit_finds_no_command(limit):
     (sent,) = OrderWire().request(1, 1, 0, [command], 0).commands
     assert sent.WhichOneof("command") == "limited"
     instruments = {"ACME": Instrument(1, "ACME", 2, 0, 1, 1)}.get
-    assert pack_commands([sent], instruments, CONDITIONS + 1) == pack_commands([command], instruments, CONDITIONS + 1)
+    assert pack_commands([sent], instruments) == pack_commands([command], instruments)

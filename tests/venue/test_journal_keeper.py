@@ -136,7 +136,7 @@ def test_a_foreign_journal_stops_the_node_and_stays_as_it_is(tmp_path, written, 
 
 
 @pytest.mark.parametrize(("level", "is_loss"), [(6, False), (7, True)])
-def test_a_leader_may_be_of_a_version_without_a_journal_only_below_level_7(tmp_path, level, is_loss):
+def test_a_snapshot_may_be_of_a_version_without_a_journal_only_below_level_7(tmp_path, level, is_loss):
     follower = Life(tmp_path / "follower").apply(1, 2, level=level)
     follower.restore(*Life(tmp_path / "leader").apply(1, 2, 3, 4, level=level).snapshot(4))
     assert (follower.missing, follower.keeper.journal.view.has_loss) == ([(2, 4)], is_loss)

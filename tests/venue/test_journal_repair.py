@@ -453,23 +453,6 @@ async def test_a_repair_asks_all_members_at_once_who_they_are(venue, monkeypatch
     assert venue.journal("c").view.segments
 
 
-async def test_a_peer_without_a_journal_is_waited_for(venue, monkeypatch, caplog):
-    with monkeypatch.context() as older:
-        older.setattr("matchengine.venue.server.add_JournalServicer_to_server", lambda *_: None)
-        await venue.start("a")
-    await venue.trade()
-    await venue.snapshot()
-    with monkeypatch.context() as slow:  # the first reason must not hide the lasting one
-        slow.setattr(journal_upkeep, "_is_member", AsyncMock(return_value=False))
-        await venue.join("b")
-        await until(lambda: "a: it does not answer" in caplog.text)
-    await until(lambda: "a: it has no journal; upgrade it" in caplog.text)
-    status = await venue.given_up("b")
-    assert status.missing and not lost(status)
-    await venue.restart("a")
-    await venue.has_everything("b")
-
-
 async def test_a_range_is_not_lost_while_a_peer_has_yet_to_execute_it(venue, monkeypatch, caplog):
     async def behind(_node, _keeper):
         return pb.JournalStatus(is_on_disk=True)

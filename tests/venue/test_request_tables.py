@@ -74,7 +74,7 @@ class Cluster:
     def packed(self, requests):
         commands = [command for request in requests for command in request.commands]
         find = self.machine.inner.engine.find_instrument
-        return self.command(pack_commands(commands, find, self.machine.levels.machine, has_key=True))
+        return self.command(pack_commands(commands, find, has_key=True))
 
     def alone(self, request):
         """The status and the reports."""

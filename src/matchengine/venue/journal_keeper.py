@@ -260,7 +260,7 @@ class JournalKeeper(Keeper):
         # The journal's last entry is discarded if the snapshot has come between two of its batches.
         skipped = Range(max(view.tables[-1].summary.until - 1, 0), index)
         if self._has_resumed:
-            # Below this level, the leader that has sent the snapshot may be of a version without a journal.
+            # A snapshot below this level may have been written by a version without a journal.
             is_unrecorded = self._engine.level < RECORDED_ORDERS
         elif self._mode:
             is_unrecorded = self._mode == _OFF

@@ -25,8 +25,6 @@ from matchengine.venue.journal_compression import UnreadableResponseError, expan
 
 #: The window of flow control for channels that copy.
 UNREAD_BYTES: Final = 4 * 2**20
-#: Why a node of an earlier release cannot be read.
-NO_JOURNAL: Final = "it has no journal; upgrade it"
 _IS_BEHIND: Final = "it has yet to execute these entries"
 #: How long a node may take for each response, which includes the time of nearly 2 MB on a slow link.
 _RESPONSE_S: Final = 30.0
@@ -78,8 +76,7 @@ class JournalRepair:
                 if any(gap.until > statuses[-1].index for gap in self._journal.view.missing):
                     failures[name] = _IS_BEHIND
             except grpc.aio.AioRpcError as error:
-                is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
-                failures[name] = NO_JOURNAL if is_older else failure_text("it", error)
+                failures[name] = failure_text("it", error)
             except UnreadableResponseError as error:
                 failures[name] = str(error)
             except TimeoutError:

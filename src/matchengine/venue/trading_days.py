@@ -106,11 +106,6 @@ class TradingDays:
                 if len(phases) == 1:
                     raise ValueError(f"{field}: {str(phases[0])!r} alone does not open the market after a close")
 
-    @property
-    def has_special_days(self) -> bool:
-        """Whether an entry of ``phases`` names its own days."""
-        return bool(self._special)
-
     def fields(self) -> dict[str, object]:
         """The arguments in their canonical spelling."""
         lists = ([*self._phases, *_special_entries(self._special)], map(_day_name, sorted(self._weekdays)))

@@ -1,12 +1,12 @@
 """Packs commands with decimal strings.  A gateway does that itself, and the leader does it for other clients.
 
-Rules of this file.  The result depends only on the commands, the instruments and the level, so it is the same wherever
-it is made.  A string that cannot be translated does not fail the batch.  Its reason goes into the record's ``invalid``
+Rules of this file.  The result depends only on the commands and the instruments, so it is the same wherever it is
+made.  A string that cannot be translated does not fail the batch.  Its reason goes into the record's ``invalid``
 field, so the reject passes through the log and keeps its position among the answers.
 """
 
 from collections.abc import Callable, Sequence
-from itertools import accumulate, compress, groupby
+from itertools import accumulate, groupby
 from operator import attrgetter, itemgetter
 from typing import Final
 
@@ -102,13 +102,13 @@ _REDUCE, _REPLACE = int(CommandType.REDUCE), int(CommandType.REPLACE)
 _POST_ONLY, _SELF_TRADE = int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
 
 
-def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, level: int, *, has_key: bool = False) -> bytes:
-    """One batch of any size, for a machine level; InvalidArgumentError for the session of a gateway that is not valid.
+def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, *, has_key: bool = False) -> bytes:
+    """One batch of any size; InvalidArgumentError for the session of a gateway that is not valid.
 
     With ``has_key``, the client of a gateway can ask for the answer itself, so the batch counts as one for traders even
     if none is named.
     """
-    batch = _Batch(find, level)
+    batch = _Batch(find)
     records = [_record(command, batch).pack() for command in commands]
     rest = b"".join(batch.texts)
     kind = KIND_TEXT_ORDERS if rest else KIND_ORDERS
@@ -116,7 +116,7 @@ def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, level: i
         kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
     packed = pack_batch(b"".join(records), kind) + rest
     traders = [command.trader for command in commands]
-    if (has_key or any(traders)) and level >= levels.EVERY_ROUTE_LEVEL:
+    if has_key or any(traders):
         return pack_traders(_shares(traders, records), packed)
     return packed
 
@@ -124,9 +124,8 @@ def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, level: i
 class _Batch:
     """What the commands of one batch have in common; ``texts`` collects the records of new client ids."""
 
-    def __init__(self, find: FindInstrument, level: int) -> None:
+    def __init__(self, find: FindInstrument) -> None:
         self.find = find
-        self.level = level
         self.texts: list[bytes] = []
 
     def amounts(self, symbol: str, price: str | None, quantity: str | None) -> _Amounts:
@@ -142,7 +141,7 @@ class _Batch:
         """As :func:`_order_name`, for an id that an order gets; the exchange has to learn it if it is a text."""
         if not text:
             return number
-        named = _order_name(number, text, self.level)
+        named = _order_name(number, text)
         if named >= FIRST_TEXT:
             self.texts.append(pack_text(account, text))
         return named
@@ -154,18 +153,14 @@ def _shares(traders: Sequence[str], records: Sequence[bytes]) -> list[tuple[str,
     return [(trader, sum(len(each) for _, each in run) // COMMAND_BYTES) for trader, run in runs]
 
 
-def _order_name(number: int, text: str, level: int) -> int:
+def _order_name(number: int, text: str) -> int:
     """The number of an order's client id, which is given as a number or as a text; 0 if the text is not valid."""
-    if not text:
-        return number
-    named = number_of(text)
-    # Below its level the exchange would not learn the text.
-    return named if named < FIRST_TEXT or level >= levels.TEXT_IDS else 0
+    return number_of(text) if text else number
 
 
-def _fault_of_optional_name(text: str, level: int) -> Reason:
+def _fault_of_optional_name(text: str) -> Reason:
     """The reason against a text where the id may be omitted: the exchange would take its number, 0, for that."""
-    return Reason.INVALID_CL_ORD_ID if text and not _order_name(0, text, level) else Reason.NONE
+    return Reason.INVALID_CL_ORD_ID if text and not number_of(text) else Reason.NONE
 
 
 def _flags(order: pb.NewOrder) -> int:
@@ -176,10 +171,10 @@ def _flags(order: pb.NewOrder) -> int:
     )
 
 
-def _trails_after_loss(order: pb.NewOrder, level: int) -> bool:
+def _trails_after_loss(order: pb.NewOrder) -> bool:
     """Whether the stop price of an order is where it starts to trail.  Three terms share the field for that price."""
     is_field_free = not (order.activation_price or order.min_quantity)
-    return bool(order.trail and order.stop_price) and is_field_free and level >= levels.LOSS_ACTIVATIONS
+    return bool(order.trail and order.stop_price) and is_field_free
 
 
 def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
@@ -193,14 +188,10 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
         order.symbol, text if has_price else None, size if has_size else None
     )
     attributes = None
-    if any(given := _attributes_of(order)):
+    if any(_attributes_of(order)):
         if order.amount:
             invalid, price, quantity = _budget(order, batch)
-        # Below their level they would be taken for a command, or not be seen.  The exchange rejects other new values.
-        if batch.level >= next(compress(ATTRIBUTES.values(), given)).level:
-            attributes, invalid = _attributes(order, batch, invalid)
-        else:
-            invalid = Reason.UNKNOWN_COMMAND
+        attributes, invalid = _attributes(order, batch, invalid)
     side = order.side
     self_trade = order.self_trade
     flags = _POST_ONLY if order.post_only else 0
@@ -236,7 +227,7 @@ def _budget(order: pb.NewOrder, batch: _Batch) -> tuple[int, int, int]:
 def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attributes, int]:
     """The attributes of an order, and the first reason against the order or them."""
     instrument = batch.find(order.symbol)
-    is_after_loss = _trails_after_loss(order, batch.level)
+    is_after_loss = _trails_after_loss(order)
     trail = int(Trail.PRICE)
     offset = 0
     # The stop price, or the distance of a trailing stop.
@@ -270,7 +261,7 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
         if order.activation_price:
             minimum_or_start, reason = parse_price(instrument, order.activation_price)
             invalid = invalid or reason
-    invalid = invalid or _fault_of_optional_name(order.partner_text_id, batch.level)
+    invalid = invalid or _fault_of_optional_name(order.partner_text_id)
     flags = _flags(order)
     if is_after_loss:
         flags |= AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS
@@ -282,7 +273,7 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
         display_quantity=display_quantity,
         min_quantity=minimum_or_start,
         expire_time=order.expire_time,
-        oco_leg=_order_name(order.partner, order.partner_text_id, batch.level),
+        oco_leg=_order_name(order.partner, order.partner_text_id),
         flags=flags,
     )
     return attributes, invalid
@@ -313,9 +304,7 @@ def _trail(instrument: Instrument, text: str) -> tuple[Trail, int, Reason]:
 def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
     request, timer = command.cancel_all, None
     number, invalid, _, _ = batch.amounts(request.symbol, None, None) if request.symbol else (0, Reason.NONE, 0, 0)
-    if request.HasField("after") and batch.level < levels.CANCEL_TIMERS:
-        invalid = Reason.UNKNOWN_COMMAND
-    elif request.HasField("after"):
+    if request.HasField("after"):
         timer = Attributes(expire_time=request.after)
     return CommandRecord(
         CommandType.CANCEL_ALL,
@@ -327,31 +316,29 @@ def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
 
 
-def _cancel(command: pb.Command, batch: _Batch) -> CommandRecord:
+def _cancel(command: pb.Command, _batch: _Batch) -> CommandRecord:
     cancel = command.cancel
-    target = _order_name(cancel.orig_cl_ord_id, cancel.orig_text_id, batch.level)
+    target = _order_name(cancel.orig_cl_ord_id, cancel.orig_text_id)
     return CommandRecord(_CANCEL, account=command.account, orig_cl_ord_id=target)
 
 
 def _reduce(command: pb.Command, batch: _Batch) -> CommandRecord:
     number, invalid, _, lots = batch.amounts(command.symbol, None, command.reduce.quantity)
-    target = _order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, batch.level)
+    target = _order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id)
     return CommandRecord(
         _REDUCE, instrument=number, account=command.account, invalid=invalid, orig_cl_ord_id=target, quantity=lots
     )
 
 
 def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
-    change, level = command.replace, batch.level
-    keeps_price = bool(level) and not change.price
-    keeps_quantity = bool(level) and not change.quantity
+    change = command.replace
+    keeps_price = not change.price
+    keeps_quantity = not change.quantity
     instrument, invalid, price, quantity = batch.amounts(
         command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
     )
     attributes = None
-    if change.stop_price and level < levels.STOP_AMENDMENTS:
-        invalid = Reason.UNKNOWN_COMMAND
-    elif change.stop_price:
+    if change.stop_price:
         _, reason, stop, _ = batch.amounts(command.symbol, change.stop_price, None)
         attributes, invalid = Attributes(stop_price=stop), invalid or reason
     choices = (
@@ -369,13 +356,13 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
     return CommandRecord(
         _REPLACE,
-        ord_type=choices if level >= levels.KEPT_CHOICES else 0,
+        ord_type=choices,
         flags=flags,
         instrument=instrument,
         account=command.account,
-        invalid=invalid or _fault_of_optional_name(change.text_id, level),
+        invalid=invalid or _fault_of_optional_name(change.text_id),
         cl_ord_id=batch.new_name(command.account, change.cl_ord_id, change.text_id),
-        orig_cl_ord_id=_order_name(change.orig_cl_ord_id, change.orig_text_id, level),
+        orig_cl_ord_id=_order_name(change.orig_cl_ord_id, change.orig_text_id),
         price=price,
         quantity=quantity,
         attributes=attributes,
@@ -384,18 +371,13 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
 
 def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
     kind = command.WhichOneof("command")
+    # Clients of 0.11.0 wrap some commands in these fields.
     if kind in ("newer", "conditional", "limited"):
         return _record(getattr(command, kind), batch)
-    has_conditions = command.HasField("conditions")
-    has_futures = command.HasField("futures")
-    if has_conditions and batch.level < level_of_conditions(command.conditions):
-        return _nothing(command, batch)
-    if has_futures and batch.level < levels.FUTURES:
-        return _nothing(command, batch)
     record = _COMMANDS[kind](command, batch)
-    if has_futures:
+    if command.HasField("futures"):
         record = replace(record, futures=packed_terms(command.futures))
-    return _with_conditions(record, command, batch) if has_conditions else record
+    return _with_conditions(record, command, batch) if command.HasField("conditions") else record
 
 
 def level_of_conditions(given: pb.Conditions) -> int:
@@ -408,7 +390,7 @@ def _with_conditions(record: CommandRecord, command: pb.Command, batch: _Batch) 
     # At most one of these is there.
     for old in (given.cancel_first,) if is_new else (command.cancel, command.replace, command.reduce):
         stand_in = _NO_NAME if given.order_id and old.orig_text_id else 0
-        name = name or _order_name(old.orig_cl_ord_id, old.orig_text_id, batch.level) or stand_in
+        name = name or _order_name(old.orig_cl_ord_id, old.orig_text_id) or stand_in
     flags = _STATUSES.get(given.required_status, _UNKNOWN_CONDITION)
     flags += sum([_CONDITION_FLAGS.get(field.name, 0) for field, _ in given.ListFields()])
     if is_new:

@@ -118,7 +118,7 @@ class Desk:
 
     def send(self, *commands):
         """Execute commands of the protocol in one batch."""
-        return self.execute(pack_commands(commands, self.engine.find_instrument, self.engine.level))
+        return self.execute(pack_commands(commands, self.engine.find_instrument))
 
     def list(self, symbol, tick, lot, **terms):
         self.execute(listing(symbol, tick, lot, **terms))

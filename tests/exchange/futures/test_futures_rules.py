@@ -122,7 +122,7 @@ def test_orders_of_one_batch_see_each_others_fills(desk):
 
 def test_an_amendment_without_an_instrument_is_checked(desk):
     desk.order(1, BUY, "0.2", "900", name="bid")
-    packed = bytearray(pack_commands([amendment("bid", quantity="40")], desk.engine.find_instrument, levels.FUTURES))
+    packed = bytearray(pack_commands([amendment("bid", quantity="40")], desk.engine.find_instrument))
     packed[12] = 0
     (rejection,) = desk.execute(bytes(packed))
     assert (rejection.exec_type, rejection.reason, rejection.leaves_qty) == ("9", "INSUFFICIENT_MARGIN", "0.200")
@@ -434,7 +434,7 @@ def crowd(request):
         desk.engine.execute(deposit(account, 60 * USDT), desk.time)
         transfer = pb.Command(account=account, futures_transfer=pb.FuturesTransfer(amount="60"))
         commands = [transfer, desk.command(account, BUY, "1", "1000")]
-        desk.engine.execute(pack_commands(commands, desk.engine.find_instrument, levels.FUTURES), desk.time)
+        desk.engine.execute(pack_commands(commands, desk.engine.find_instrument), desk.time)
     return desk, accounts
 
 
@@ -483,7 +483,7 @@ def test_a_wallet_with_all_of_its_asset_fits_a_snapshot():
     for batch in pack_asset("DAI", 18), listing("C", "0.1", "0.001"), deposit(1, MAX_AMOUNT_UNITS - 1):
         engine.execute(batch, START)
     transfer = pb.Command(account=1, futures_transfer=pb.FuturesTransfer(amount=str(9 * 10**18)))
-    engine.execute(pack_commands([transfer] * 12, engine.find_instrument, engine.level), START)
+    engine.execute(pack_commands([transfer] * 12, engine.find_instrument), START)
     assert restored(engine).futures.wallet(1).cross == 99 * 10**36
 
 
@@ -531,7 +531,7 @@ def test_a_trader_acts_and_reads_only_for_granted_accounts(desk):
     desk.execute(pack_grants("anna", [(1, 1)], is_grant=True))
     desk.order(MAKER, SELL, "1", "1000")
     foreign = pb.Command(account=2, symbol="C", set_leverage=pb.SetLeverage(leverage=5))
-    batch = pack_commands([foreign, desk.command(1, BUY, "1", "1000")], engine.find_instrument, engine.level)
+    batch = pack_commands([foreign, desk.command(1, BUY, "1", "1000")], engine.find_instrument)
     granted = engine.grants.visible_to(batch, client, engine.level)
     answer = engine.begin_few(engine.grants.screened(batch, client, engine.level), desk.time, granted)
     seen = [(each.command, each.account, each.reason) for each in unpack_answer(answer)]

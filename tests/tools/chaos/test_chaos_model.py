@@ -73,7 +73,7 @@ class Exchange:
         self.reports = ()
         if isinstance(call, Submit):
             commands = [command.message(SYMBOL) for command in call.commands]
-            return self._execute(pack_commands(commands, self.engine.find_instrument, self.engine.level))
+            return self._execute(pack_commands(commands, self.engine.find_instrument))
         instrument = self.engine.find_instrument(SYMBOL)
         if isinstance(call, Setting | Expiry):
             self._execute(_settings(instrument, call) if isinstance(call, Setting) else NOTHING)

@@ -10,7 +10,6 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.readers.recordings import order_file
 from matchengine.readers.recordings.workload import ACCOUNT, INSTRUMENT_NUMBER
 from matchengine.venue.typed_commands import pack_commands
@@ -92,7 +91,7 @@ def test_every_row_is_loaded_as_the_bytes_that_a_client_would_send(tmp_path):
     instrument = Instrument(INSTRUMENT_NUMBER, "CSV", price_decimals=2, quantity_decimals=1, tick_size=1, lot_size=1)
     for position, row in enumerate(rows):
         command = order_file.command_of(row, "CSV", ACCOUNT)
-        expected = pack_commands([command], {"CSV": instrument}.get, NEWEST_LEVEL)
+        expected = pack_commands([command], {"CSV": instrument}.get)
         assert workload.batch(position, position + 1) == expected, row
 
 

@@ -133,7 +133,7 @@ async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(ve
         await operator.grant("web", [(1, 1)])
         engine, level = exchange_node.machine.inner.engine, exchange_node.machine.levels.machine
         request = pb.SubmitRequest(**next_numbers(gateway))
-        request.packed = pack_commands([order("a")], engine.find_instrument, level)
+        request.packed = pack_commands([order("a")], engine.find_instrument)
         request.listing.level, request.listing.instruments = level, 1
         first = await stub.Submit(request)
         await operator.add_instrument("NEW", "1", "1")

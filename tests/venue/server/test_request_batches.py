@@ -71,7 +71,7 @@ async def deposit(node, account, asset, amount):
 
 def packed(node, *commands, has_key=False):
     find = node.machine.inner.engine.find_instrument
-    return pack_commands(commands, find, node.machine.levels.machine, has_key=has_key)
+    return pack_commands(commands, find, has_key=has_key)
 
 
 def known_listing(node):

@@ -12,7 +12,6 @@ from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.recordings.workload import (
     ACCOUNT,
@@ -225,7 +224,7 @@ def load_orders(path: Path, ignore: Collection[str] = ()) -> tuple[ReplayWorkloa
         row = {name: column[position] for name, column in columns.items()}
         row["cl_ord_id"] = place + 1  # 0 is not a valid id
         command = command_of(row, instrument.symbol, ACCOUNT)
-        batch = pack_commands([command], lambda _symbol: instrument, NEWEST_LEVEL)
+        batch = pack_commands([command], lambda _symbol: instrument)
         commands.append(batch[-COMMAND_BYTES:])
         if attribute_record := batch[BATCH_HEADER_BYTES:-COMMAND_BYTES]:
             attributes[position] = attribute_record

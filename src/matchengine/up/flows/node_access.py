@@ -36,7 +36,7 @@ from matchengine.venue.server.funding import parse_fundings, wire_outcome
 from matchengine.venue.server.futures_views import page_of_positions
 from matchengine.venue.server.instrument_status import status_of, wire_instrument
 from matchengine.venue.server.market_data import MAX_LEVELS, find_instrument, wire_order
-from matchengine.venue.server.node_exchange import engine_of, level_of
+from matchengine.venue.server.node_exchange import engine_of
 from matchengine.venue.server.translation import refusal
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
@@ -179,7 +179,7 @@ class NodeAccess:
     async def send(self, commands: Sequence[pb.Command]) -> list[str]:
         """See :class:`market_access.MarketAccess`."""
         await self._readable()
-        batch = pack_commands(commands, self._engine.find_instrument, level_of(self._node))
+        batch = pack_commands(commands, self._engine.find_instrument)
         return rejections(await self.execute(batch))
 
     async def close(self) -> None:

@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.readers.recordings.order_file import command_of
 from matchengine.up.flows.recording import Recording
@@ -31,6 +30,6 @@ class RecordedPrices:
             if self._played >= commands and engine.last_price(_INSTRUMENT):
                 break
             command = command_of(self._recording.row(self._played), self._symbol, _ACCOUNT)
-            engine.execute(pack_commands([command], engine.find_instrument, FUTURES), 0)
+            engine.execute(pack_commands([command], engine.find_instrument), 0)
             self._played += 1
         return engine.last_price(_INSTRUMENT)

@@ -102,7 +102,7 @@ def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:
     typed = pb.Command(new_order=order)
     # The books know client ids by their numbers.
     typed.new_order.cl_ord_id, typed.new_order.text_id = order.cl_ord_id or number_of(order.text_id), ""
-    (command,) = decode(pack_commands([typed], lambda _symbol: instrument, state.level), state.level)
+    (command,) = decode(pack_commands([typed], lambda _symbol: instrument), state.level)
     return reason_name(Checks(state).filters(command))
 
 

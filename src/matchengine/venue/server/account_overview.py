@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 #: The accounts whose last report is remembered.
 _MAX_REMEMBERED: Final = 10_000
-#: Programs expect a row for each asset, and no exchange up to 0.8.0 had more assets than this.
+#: Up to this many assets, an overview has a row for each of them.
 _MAX_SHOWN_ASSETS: Final = 4096
 
 

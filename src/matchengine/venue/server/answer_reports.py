@@ -71,7 +71,7 @@ class AnswerReports:
             # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
             typed = response.reports.add()
             full = self._find(records[at : at + REPORT_BYTES]) if self._is_full or records[at] == trade else None
-            # Below machine level 7 an answer has the reports of counterparties, whose balances are not the caller's.
+            # A repeated request gets its stored answer, which may be about an account that is not granted now.
             is_shown = full is not None and self._is_full and engine.grants.allow(caller, full.account)
             report = full if is_shown and full else unpack_report(records, at)
             instrument = instrument_in(report, engine.instrument)

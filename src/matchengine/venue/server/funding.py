@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from matchengine.exchange import levels, money_codec
+from matchengine.exchange import money_codec
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
 from matchengine.exchange.freezes import MAX_FREEZES
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
@@ -22,7 +22,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import ReportQuery
-from matchengine.venue.server.node_exchange import engine_of, level_of, recorded_exchange_of
+from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.typed_values import check_name
 from matchengine.venue.typed_records import reason_name, shortfall_text
 
@@ -313,9 +313,8 @@ async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
             "or correct the balances by transfers"
         )
     cover = request.covering_account if request.HasField("covering_account") else None
-    fills, orders = [unpack_full_report(row) for row in rows], list[FullReport]()
-    if level_of(node) >= levels.FAIR_BUSTS:
-        orders = await asyncio.to_thread(exchange.journal.read, _last_reports, fills, exchange.index)
+    fills = [unpack_full_report(row) for row in rows]
+    orders = await asyncio.to_thread(exchange.journal.read, _last_reports, fills, exchange.index)
     return money_codec.pack_bust(fills, cover, orders)
 
 

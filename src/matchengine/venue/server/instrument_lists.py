@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from matchengine.v1 import exchange_pb2 as pb
 
 #: A gateway learns this many of the latest instruments even if they are delisted, so that a late order is rejected as
-#: INSTRUMENT_DELISTED and not as UNKNOWN_INSTRUMENT.  No exchange up to 0.8.0 had more.
+#: INSTRUMENT_DELISTED and not as UNKNOWN_INSTRUMENT.
 _RECENT_INSTRUMENTS: Final = 4096
 
 

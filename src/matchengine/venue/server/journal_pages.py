@@ -234,7 +234,7 @@ class JournalPages:
         cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]
         if paging.after and not (len(paging.after) == _TOKEN_BYTES and cluster.isalnum()):
             raise InvalidArgumentError(f"after: {len(paging.after)} bytes are not the field next of a page")
-        # A cluster gets its identity with a feature level, or a new one in a recovery, and its positions go on.
+        # Positions stay valid when a cluster gets its first identity, or a new one in a recovery.
         if cluster not in (b"", _NO_CLUSTER, self._cluster) and cluster.decode() not in self._node.group.predecessors:
             raise RefusedError(
                 f"after: this is a position in cluster {cluster.decode()}, and the node is of cluster "

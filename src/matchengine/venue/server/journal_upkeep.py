@@ -21,7 +21,7 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal_compression import compressed
-from matchengine.venue.journal_repair import NO_JOURNAL, UNREAD_BYTES, JournalRepair
+from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
 from matchengine.venue.journal_status import completeness, entries_text, lack_of_room, lost, status_message
 
 if TYPE_CHECKING:
@@ -187,13 +187,13 @@ async def _copy_from_members(node: RaftNode, keeper: JournalKeeper, repair: Jour
                 absent[name] = "it does not answer"
         missing = keeper.journal.view.missing
         failures = absent | await repair.copy_from(stubs, len(others))
-    if keeper.journal.view.missing == missing and all(reason == NO_JOURNAL for reason in failures.values()):
+    if keeper.journal.view.missing == missing and not failures:
         keeper.lost = missing
     return [f"{name}: {reason}" for name, reason in failures.items()]
 
 
 async def _is_member(channel: grpc.aio.Channel, server_id: str, cluster_id: str) -> bool:
-    """Below library level 4, only the id tells a member from a stranger at its address."""
+    """Whether the node at the address is this member, and not a stranger."""
     try:
         found = await ClusterStub(channel).Status(StatusRequest(), timeout=_ASK_S)
     except grpc.aio.AioRpcError:

@@ -17,7 +17,7 @@ from matchengine.venue.server.subscribers import QUIET_S, UPDATES_PER_SLICE, Sub
 
 #: The client's next requests wait until the node has carried out these.
 _REQUESTS: Final = 256
-#: Fewer reports of an account are typed, unless they are full ones: older clients pay more for their instruments.
+#: Fewer reports of an account are typed, unless they are full ones: packing them would add their instruments.
 _LEAST_PACKED: Final = 8
 
 

@@ -27,7 +27,6 @@ from matchengine.replication.server.errors import unary
 from matchengine.replication.server.pauses import EventLoopTurns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
-from matchengine.venue.feeds import unnumbered
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import ReportQuery
 from matchengine.venue.server import balances
@@ -139,15 +138,14 @@ class MarketDataService(MarketDataServicer):
             query = ReportQuery(
                 account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id, instruments=instruments
             )
-        reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
         found, until = None, exchange.index
-        if request.order_id and engine.level:
+        if request.order_id:
             # Traders mostly ask for their own orders, which a short search in their account finds.
             own = ReportQuery(account=request.account, order_id=request.order_id)
-            found = queries.from_memory(exchange.journal.view, own, lambda view: reader(view, own, until))
+            found = queries.from_memory(exchange.journal.view, own, lambda view: queries.last_report(view, own, until))
         if found is None or not found.rows:
-            found = await self._share.on_thread(partial(exchange.journal.read, reader, query, until))
+            found = await self._share.on_thread(partial(exchange.journal.read, queries.last_report, query, until))
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)

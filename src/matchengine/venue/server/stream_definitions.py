@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from matchengine.v1.journal_pb2 import BatchesResponse
     from matchengine.venue.journal.records import ExecutedBatch
 
-#: Up to 0.8.0, a stream began with all instruments and assets, and no exchange had more of either.
+#: A stream begins with all instruments and assets if the exchange has at most this many of each.
 _MAX_IN_ADVANCE: Final = 4096
 
 
