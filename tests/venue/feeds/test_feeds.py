@@ -14,6 +14,7 @@ from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import ExecType, Side, TimeInForce, UpdateAction
 from matchengine.replication.raft.types import Entry
+from matchengine.util.answers import whole
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.feeds.executions import read_executions
 from matchengine.venue.feeds.feeds import FeedGap, next_reports, next_steps
@@ -72,6 +73,8 @@ def batches(seed, count):
 def book_of(updates, orders):
     """Apply updates to ``orders``, which are (side, price, open quantity) by id in the order of their arrival."""
     for action, side, _, _, order_id, price, quantity, _ in BOOK_UPDATE.iter_unpack(updates):
+        if not order_id:  # a trade that names no displayed order
+            continue
         if action == UpdateAction.ADDED:
             assert order_id not in orders
             orders[order_id] = (side, price, quantity)
@@ -129,13 +132,17 @@ def test_the_updates_of_a_feed_lead_to_the_book(seed):
 
 def test_an_account_sees_every_report_of_its_orders_but_no_rejection():
     node = Node()
-    answered = [report for packed in batches(7, 150) for report in unpack_answer(node.execute(packed))]
+    answered = []
+    for packed in batches(7, 150):
+        answer = node.execute(packed)
+        if notices := node.engine.take_notices():  # of the orders that have ended between two commands
+            answered += unpack_answer(whole(notices))
+        answered += unpack_answer(answer)
     for account in (1, 2):
         rejections = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
         expected = [each.pack() for each in answered if each.account == account and each.exec_type not in rejections]
         told = node.reports(account)
-        answers = (each for each in told if each.exec_type != ExecType.EXPIRED)  # these end between two commands
-        assert [each.pack()[: len(expected[0])] for each in answers] == expected
+        assert [each.pack()[: len(expected[0])] for each in told] == expected
         assert [each.sequence for each in told] == [*range(1, node.engine.account_sequence(account) + 1)]
 
 

@@ -20,9 +20,10 @@ from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host import feature_levels, group
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress import group_commit
+from matchengine.replication.ingress.grouped_commands import GroupLimits
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Entry, Role, Server, Suffrage
-from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.sessions import SessionMachine, raise_levels_envelope
 from matchengine.replication.transport.grpc_endpoints import services_of
 from matchengine.service import exchange_services, serve
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -170,9 +171,11 @@ def imaginary_voters(monkeypatch):
 
 
 class ServedNode(RaftNode):
-    """A node with a backend in memory, whose services are on the test's own server."""
+    """A node at the newest level with a backend in memory, whose services are on the test's own server."""
 
     def __init__(self, machine: StateMachine, clock=None) -> None:
+        if isinstance(machine, SessionMachine):
+            machine.apply([Entry(0, 0, data=raise_levels_envelope(machine.newest_levels))])
         super().__init__(NodeConfig("node1", "127.0.0.1:7001", Path("nowhere")), machine, clock=clock)
         self.engine = self.group.backend
         self.read_indexes = 0
@@ -224,10 +227,14 @@ def node() -> ServedNode:
 
 @pytest.fixture
 def exchange_node(request) -> ServedNode:
-    """A node that leads and replicates an exchange at the newest level."""
-    node = ServedNode(SessionMachine(ExchangeStateMachine()), getattr(request, "param", None))
-    node.machine.levels = node.machine.newest_levels
-    return node
+    """A node that leads and replicates an exchange."""
+    return ServedNode(SessionMachine(ExchangeStateMachine()), getattr(request, "param", None))
+
+
+@pytest.fixture
+def ungrouped(exchange_node: ServedNode) -> None:
+    """Every command counts as large, and so gets an entry of its own, which a test can hold or fail."""
+    exchange_node.group.commands._limits = GroupLimits(large_bytes=0)
 
 
 Serving = Callable[..., AbstractAsyncContextManager[grpc.aio.Channel]]
@@ -300,9 +307,7 @@ def make_node(exchange_node):
     """A function that makes one more node of an exchange at the newest level."""
 
     def make(exchange=None):
-        node = type(exchange_node)(SessionMachine(exchange or RecordedExchange()))
-        node.machine.levels = node.machine.newest_levels
-        return node
+        return type(exchange_node)(SessionMachine(exchange or RecordedExchange()))
 
     return make
 

@@ -91,9 +91,7 @@ def venue(serving, exchange_node, monkeypatch):
         machine = SessionMachine(RecordedExchange(), limits)
         node = type(exchange_node)(machine, clock)
         node.group.clock.stamp_ns = lambda: machine.time or 1  # the log in memory has a time of its own
-        if after is None:
-            machine._put_in_force(machine.newest_levels, 1, 0)
-        else:
+        if after is not None:
             machine.restore(after.node.machine.snapshot())
             node.engine.log.index = after.node.engine.index
         async with (

@@ -78,6 +78,7 @@ async def test_typed_commands_are_refused_before_they_are_numbered(trading):
         assert cl_ord_ids((await client.apply(batch(1, 1))).packed) == [1]
 
 
+@pytest.mark.usefixtures("ungrouped")
 async def test_a_broken_connection_costs_no_order_and_doubles_none(trading, exchange_node, monkeypatch):
     monkeypatch.setattr(failover, "ATTEMPT_S", 1000.0)  # the client does not have to wait until it gets suspicious
     async with trading() as (client, port):

@@ -150,7 +150,7 @@ async def test_orders_are_executed_and_answered(open_desk):
         trader.send(one(1, side=Side.SELL), one(2), KeepAlive(), Close())
         first, second = await trader.read(), await trader.read()
         assert (first.sequence, first.status, first.position, first.more) == (1, OK, 0, False)
-        assert first.index == second.index - 1
+        assert (first.index, first.place) < (second.index, second.place)
         assert len(first.packed) == ANSWER_HEADER.size + REPORT.size
         assert len(second.packed) == ANSWER_HEADER.size + 3 * REPORT.size
         assert [await trader.read(), await trader.read()] == [SessionReply(session, OK)] * 2
@@ -273,6 +273,7 @@ async def test_a_malformed_frame_is_answered_in_words_and_ends_only_its_connecti
         ),
     ],
 )
+@pytest.mark.usefixtures("ungrouped")
 async def test_a_failure_of_the_node_is_told(open_desk, failure, code, text):
     async with open_desk() as desk:
         trader = await desk.connect()
@@ -384,6 +385,7 @@ async def test_a_connection_that_does_not_end_keeps_no_node_running(open_desk, m
         monkeypatch.setattr(desk.port._server, "wait_closed", asyncio.Event().wait)
 
 
+@pytest.mark.usefixtures("ungrouped")
 async def test_a_client_that_has_gone_with_orders_in_flight_leaves_nothing_in_the_log(open_desk, caplog):
     async with open_desk() as desk:
         trader = await desk.connect()
@@ -402,6 +404,7 @@ async def test_a_client_that_has_gone_with_orders_in_flight_leaves_nothing_in_th
 # --- bounds --------------------------------------------------------------------------------
 
 
+@pytest.mark.usefixtures("ungrouped")
 async def test_a_flood_of_orders_waits_outside(open_desk):
     async with open_desk() as desk:
         trader = await desk.connect()
@@ -414,6 +417,7 @@ async def test_a_flood_of_orders_waits_outside(open_desk):
         assert [(await trader.read()).sequence for _ in range(1000)] == [*range(1, 1001)]
 
 
+@pytest.mark.usefixtures("ungrouped")
 async def test_a_flood_does_not_hide_why_the_connection_ends(open_desk):
     async with open_desk() as desk:
         trader = await desk.connect()

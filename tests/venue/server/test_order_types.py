@@ -112,11 +112,13 @@ async def test_a_stop_price_follows(trading):
         assert [order.stop_price for order in await reader.open_orders()] == ["1.75", "1.80"]
 
 
-async def test_an_order_has_a_stop_price_or_a_trail_but_not_both(trading):
+async def test_a_trailing_stop_has_a_stop_price_or_an_activation_price_but_not_both(trading):
     async with trading() as (client, _):
         await client.new_order("ACME", SELL, "1.0", "2.00", cl_ord_id=1)
         await client.new_order("ACME", BUY, "1.0", "2.00", cl_ord_id=2)
-        both = await client.market_order("ACME", SELL, "1.0", cl_ord_id=3, stop_price="1.50", trail="0.25")
+        both = await client.market_order(
+            "ACME", SELL, "1.0", cl_ord_id=3, stop_price="1.50", trail="0.25", activation_price="2.50"
+        )
         assert [(report.exec_type, report.reason) for report in both] == [("8", "INVALID_STOP_PRICE")]
 
 
