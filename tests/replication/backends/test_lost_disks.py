@@ -16,10 +16,10 @@ from matchengine.errors import DivergedError, MatchEngineError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.host import recalling
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.settings import Timing
 from matchengine.replication.raft.types import NO_DEBT
+from matchengine.replication.replica import recall_loop
 from matchengine.replication.sessions import SessionMachine
 
 pytestmark = on_each_backend
@@ -107,7 +107,7 @@ class Trio:
 @pytest.mark.ci
 @pytest.mark.parametrize("has_members", [False, True])
 async def test_a_wiped_node_beside_a_lagging_one_waits_and_says_for_whom(nodes, caplog, monkeypatch, has_members):
-    monkeypatch.setattr(recalling, "STALL_S", 1)
+    monkeypatch.setattr(recall_loop, "STALL_S", 1)
     trio = await Trio(nodes).found()
     await trio.stop("c")
     await trio.write(b"late")

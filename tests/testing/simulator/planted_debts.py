@@ -8,8 +8,8 @@ from matchengine.replication.raft.core import Core
 from matchengine.replication.raft.debt import Debt
 from matchengine.replication.raft.log import RaftLog
 from matchengine.replication.raft.recall import PeerReport, Recall
+from matchengine.replication.replica.recall_loop import RecallLoop
 from matchengine.testing.simulator import simulated_process
-from matchengine.testing.simulator.simulated_recalling import SimulatedRecalling
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.world import World
 
@@ -40,7 +40,7 @@ DEBTS = (
     Planted("the vote of the recalled term is not spent", "", "kept promises",
             edited(Debt.recalled, {"SPENT_VOTE": "''"}), WIPES, habits=forgetful, saying="could vote again"),
     Planted("a node that starts in debt trusts the members in its own log", "", "kept promises",
-            edited(SimulatedRecalling.begin, {"== UNKNOWN_DEBT": "!= NO_DEBT"}),
+            edited(RecallLoop.begin, {"== UNKNOWN_DEBT": "!= NO_DEBT"}),
             WIPES, habits=grown, saying="neither holds nor owes", seed=3),
     Planted("a restart ends the debt", "", "kept promises",
             edited(Core.__init__, {"restored.hard_state.debt": "restored.hard_state.debt if not restored.entries[1:] "

@@ -328,7 +328,9 @@ class SimulatedNetwork(Links):
         except wire.WireError as error:
             self.fail(call, receiver, str(error))
             return
-        receiver.recalling.called_by(inbound.sender, inbound.sender_address)
+        if address := inbound.sender_address:
+            # Old versions of HashiCorp Raft announce no id.
+            receiver.recalling.called_by(Server(inbound.sender or address, address))
         # A real node asks the leader for its outline, so a snapshot arrives one round trip later there.
         if isinstance(request, InstallSnapshot) and receiver.hint.is_contradicted_by(call.sender.hint):
             receiver.contradicted(f"the snapshot of {call.sender.id} is of another history")

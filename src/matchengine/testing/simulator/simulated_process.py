@@ -13,6 +13,7 @@ from typing import Any, Final, Protocol
 import msgspec
 
 from matchengine.errors import StoppedError, StorageError
+from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.debt import in_doubt
 from matchengine.replication.raft.messages import Request, Response
@@ -21,6 +22,7 @@ from matchengine.replication.raft.recall import PeerReport
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.types import Entry, HardState, Index, Restored, Role, Server, ServerId, Term
 from matchengine.replication.replica.contracts import ReplyHandler
+from matchengine.replication.replica.recall_loop import RecallLoop
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import SessionCommand, SessionMachine
 from matchengine.replication.storage.storage import Storage, open_storage
@@ -31,7 +33,6 @@ from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
-from matchengine.testing.simulator.simulated_recalling import SimulatedRecalling
 from matchengine.testing.simulator.timeline import SECOND, SimulatedTimer
 from matchengine.testing.simulator.witness import ExchangeWitness, ExecutionWitness, MachineListener, Witness
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -263,8 +264,15 @@ class SimulatedProcess:
             on_contradiction=self.contradicted,
         )
         self.core = self.replica.core
-        self.recalling = SimulatedRecalling(self.replica, partial(self._network.ask_report, self), self.later)
-        context.timeline.after(0, self.enter, self.recalling.begin)
+        self.recalling = RecallLoop(
+            host.id,
+            Scheduler(self.before_pump, self.later, self.now_s),
+            debt=lambda: self.core.debt,
+            has_leader=lambda: bool(self.replica.soft_state.leader_id),
+            ask=partial(self._network.ask_report, self),
+            owe=self.replica.step,
+        )
+        context.timeline.after(0, self.enter, lambda: self.recalling.begin(self.core.membership.latest))
         self.storage.watch(self._storage_failed)
         self._imagine_soon()
         context.timeline.after(host.tick_us, self._tick)
