@@ -97,17 +97,19 @@ class SnapshotTurnResponse(_message.Message):
     def __init__(self, due_index: _Optional[int] = ..., has_claimed: _Optional[bool] = ..., can_lead: _Optional[bool] = ..., snapshot_index: _Optional[int] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
-    __slots__ = ("state_hash", "classes", "applied_outline")
+    __slots__ = ("state_hash", "classes", "applied_outline", "history")
     STATE_HASH_FIELD_NUMBER: _ClassVar[int]
     CLASSES_FIELD_NUMBER: _ClassVar[int]
     APPLIED_OUTLINE_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     state_hash: bool
     classes: bool
     applied_outline: bool
-    def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ..., applied_outline: _Optional[bool] = ...) -> None: ...
+    history: bool
+    def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ..., applied_outline: _Optional[bool] = ..., history: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers", "awaited_voters", "applied_outline", "log_fault", "predecessors", "held_levels")
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault", "snapshotting_voter", "round_trips_ms", "commit_stall_ms", "apply_idle_ms", "earlier_commit_index", "slow_transfers", "awaited_voters", "applied_outline", "log_fault", "predecessors", "held_levels", "history")
     class RoundTripsMsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -161,6 +163,7 @@ class StatusResponse(_message.Message):
     LOG_FAULT_FIELD_NUMBER: _ClassVar[int]
     PREDECESSORS_FIELD_NUMBER: _ClassVar[int]
     HELD_LEVELS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     id: str
     address: str
     role: str
@@ -200,7 +203,32 @@ class StatusResponse(_message.Message):
     log_fault: str
     predecessors: _containers.RepeatedScalarFieldContainer[str]
     held_levels: FeatureLevels
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ..., awaited_voters: _Optional[_Iterable[str]] = ..., applied_outline: _Optional[_Iterable[_Union[AppliedEntry, _Mapping]]] = ..., log_fault: _Optional[str] = ..., predecessors: _Optional[_Iterable[str]] = ..., held_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ...) -> None: ...
+    history: NodeHistory
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ..., snapshotting_voter: _Optional[str] = ..., round_trips_ms: _Optional[_Mapping[str, float]] = ..., commit_stall_ms: _Optional[int] = ..., apply_idle_ms: _Optional[int] = ..., earlier_commit_index: _Optional[int] = ..., slow_transfers: _Optional[_Mapping[str, SlowTransfer]] = ..., awaited_voters: _Optional[_Iterable[str]] = ..., applied_outline: _Optional[_Iterable[_Union[AppliedEntry, _Mapping]]] = ..., log_fault: _Optional[str] = ..., predecessors: _Optional[_Iterable[str]] = ..., held_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., history: _Optional[_Union[NodeHistory, _Mapping]] = ...) -> None: ...
+
+class NodeHistory(_message.Message):
+    __slots__ = ("last_term", "last_index", "members", "previous_members", "has_debt")
+    LAST_TERM_FIELD_NUMBER: _ClassVar[int]
+    LAST_INDEX_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    HAS_DEBT_FIELD_NUMBER: _ClassVar[int]
+    last_term: int
+    last_index: int
+    members: _containers.RepeatedCompositeFieldContainer[ClusterMember]
+    previous_members: _containers.RepeatedCompositeFieldContainer[ClusterMember]
+    has_debt: bool
+    def __init__(self, last_term: _Optional[int] = ..., last_index: _Optional[int] = ..., members: _Optional[_Iterable[_Union[ClusterMember, _Mapping]]] = ..., previous_members: _Optional[_Iterable[_Union[ClusterMember, _Mapping]]] = ..., has_debt: _Optional[bool] = ...) -> None: ...
+
+class ClusterMember(_message.Message):
+    __slots__ = ("id", "address", "is_voter")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    IS_VOTER_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    address: str
+    is_voter: bool
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., is_voter: _Optional[bool] = ...) -> None: ...
 
 class AppliedEntry(_message.Message):
     __slots__ = ("term", "index", "stamp")

@@ -5,6 +5,7 @@ import json
 import logging
 import shutil
 
+import grpc
 import pytest
 from backend_nodes import TIMING, Journal
 from tests.replication.conftest import on_each_backend
@@ -16,11 +17,15 @@ from matchengine.errors import DivergedError, MatchEngineError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.host.peer_reports import ask_report
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.settings import Timing
-from matchengine.replication.raft.types import NO_DEBT
+from matchengine.replication.raft.types import NO_DEBT, Server
 from matchengine.replication.replica import recall_loop
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.cluster_calls import for_cluster
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 pytestmark = on_each_backend
 
@@ -271,3 +276,17 @@ async def test_each_start_logs_the_absolute_path(nodes, caplog, monkeypatch):
     absolute, nodes.directory = nodes.directory, type(nodes.directory)("data")
     await nodes.start(bootstrap=True)
     assert f"node a keeps its data in {absolute / 'data' / 'a'}" in caplog.text
+
+
+async def test_a_node_reports_in_typed_fields_and_only_to_its_own_cluster(nodes):
+    node = await nodes.start("a", bootstrap=True, machine=SessionMachine(Journal()))
+    await until(lambda: node.cluster_id)
+    await node.barrier()
+    server = Server("a", node.config.address)
+    async with grpc.aio.insecure_channel(server.address) as channel:
+        status = await ClusterStub(channel).Status(StatusRequest(history=True))
+        assert status.history.last_index == status.last_index
+        report = await ask_report(for_cluster(channel, lambda: node.cluster_id), server)
+        assert report.is_witness
+        assert report.configuration.servers == (server,)
+        assert await ask_report(for_cluster(channel, lambda: "0" * 16), server) is None

@@ -268,17 +268,11 @@ def is_unimplemented(error: BaseException) -> bool:
     return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
 
 
-async def ask_status(channel: grpc.aio.Channel, timeout_s: float) -> StatusResponse | None:
-    """The status of the node at the other end of ``channel``; None if it has no such method, or does not answer."""
-    try:
-        status: StatusResponse = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
-    except BROKEN:
-        raise_if_cancelled()
-        return None
-    return status
-
-
 async def ask_order_entry(links: PeerLinks, server: Server, timeout_s: float) -> str:
     """The address for binary order entry of ``server``; "" if it has none or does not answer in time."""
-    status = await ask_status(links.to(server).urgent, timeout_s)
-    return "" if status is None else status.order_entry
+    try:
+        status: StatusResponse = await ClusterStub(links.to(server).urgent).Status(StatusRequest(), timeout=timeout_s)
+    except BROKEN:
+        raise_if_cancelled()
+        return ""
+    return status.order_entry

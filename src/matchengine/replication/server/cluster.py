@@ -14,9 +14,10 @@ from matchengine.replication.contracts.failures import is_served_as_predecessor,
 from matchengine.replication.contracts.levels import MAX_LEVEL, Levels
 from matchengine.replication.contracts.state_machine import Hashable, begin_state_hash
 from matchengine.replication.host.member_classes import announced_classes
+from matchengine.replication.host.peer_reports import history_of
 from matchengine.replication.host.tracing import trace_entry
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
-from matchengine.replication.raft.types import Role
+from matchengine.replication.raft.types import NO_DEBT, Role
 from matchengine.replication.server.backups import Backups
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.v1 import cluster_pb2
@@ -79,16 +80,20 @@ class ClusterService(ClusterServicer):
     async def Status(self, request: cluster_pb2.StatusRequest, context: CallContext) -> cluster_pb2.StatusResponse:
         """This node's status; the state hash is that at ``applied_index``."""
         status = await self._status(request, context)
-        if status.predecessors:
-            metadata = context.invocation_metadata()
-            meant = read_cluster(metadata)
-            if is_served_as_predecessor(meant, metadata, status.predecessors):
-                status.cluster_id = meant
+        metadata = context.invocation_metadata()
+        meant = read_cluster(metadata)
+        if is_served_as_predecessor(meant, metadata, status.predecessors):
+            status.cluster_id = meant
+        # Status is served to other clusters too, but their nodes must not take this one for a witness.
+        if meant and status.cluster_id not in ("", meant):
+            status.ClearField("history")
         return status
 
     @unary
     async def _status(self, request: cluster_pb2.StatusRequest) -> cluster_pb2.StatusResponse:
         applied, state_hash = await self._state_hash() if request.state_hash else (None, b"")
+        # Read before the log's end, so that a debt that ends in between cannot vouch for the shorter log.
+        has_debt = self._node.group.backend.debt != NO_DEBT
         status = await self._node.status()
         levels, offset_ns = self._node.feature_levels, self._node.group.clock.offset_ns
         own = current(self._node.tls)
@@ -137,6 +142,7 @@ class ClusterService(ClusterServicer):
             applied_outline=[cluster_pb2.AppliedEntry(**asdict(each)) for each in outline],
             log_fault=status.log_fault,
             predecessors=self._node.group.predecessors,
+            history=history_of(status, has_debt=has_debt) if request.history else None,
         )
 
     @unary
