@@ -160,37 +160,36 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def AddSpotInstrument(self, request, context):
-        """AddInstrument and SetAssets in one step, from feature level x.12 on. It is safe to repeat.
+        """AddInstrument and SetAssets in one step. It is safe to repeat.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ChangeInstrument(self, request, context):
-        """Gives an instrument without open orders another tick and lot size, from feature level x.3 on. An empty size stays
-        as it is. The instrument gets a new number, and orders that still name the old one are rejected. See
-        docs/reference/auctions.md.
+        """Gives an instrument without open orders another tick and lot size. An empty size stays as it is. The instrument
+        gets a new number, and orders that still name the old one are rejected. See docs/reference/auctions.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DelistInstrument(self, request, context):
-        """Accepts nothing more in an instrument without open orders, from feature level x.3 on.
+        """Accepts nothing more in an instrument without open orders.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SetRules(self, request, context):
-        """Sets rules of an instrument, from feature level x.2 on.
+        """Sets rules of an instrument.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SetLimits(self, request, context):
-        """Sets limits of an account, from feature level x.2 on.
+        """Sets limits of an account.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -204,29 +203,28 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetFees(self, request, context):
-        """Sets or removes an account's own fee rates in an instrument or contract, from feature level x.13 on.
+        """Sets or removes an account's own fee rates in an instrument or contract.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SetGrants(self, request, context):
-        """Grants accounts to a trader, or revokes them; needs feature level x.2. See docs/guides/security.md.
+        """Grants accounts to a trader, or revokes them. See docs/guides/security.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ChangeGatewaySessions(self, request, context):
-        """Changes sessions between gateways and their clients, from feature level x.4 on. See docs/guides/fix.md.
+        """Changes sessions between gateways and their clients. See docs/guides/fix.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def AddAsset(self, request, context):
-        """The rest needs feature level x.7; see docs/reference/money.md. To add an asset again with the same decimals does
-        nothing.
+        """For the rest, see docs/reference/money.md. To add an asset again with the same decimals does nothing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -247,7 +245,7 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def FundWithOptions(self, request, context):
-        """From feature level x.12 on. It is a call of its own, so that an older node cannot ignore the options.
+        """Fund, with options.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -255,7 +253,6 @@ class OrderEntryServicer:
 
     def FundConsumingInvalid(self, request, context):
         """The same, but an invalid funding does not fail the call: it is refused in its outcome, and uses up its number.
-        Nodes up to 0.9.0 lack this call.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -269,7 +266,7 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetFrozen(self, request, context):
-        """Stops the withdrawals and outgoing transfers of an account, or allows them again. From feature level x.8 on.
+        """Stops the withdrawals and outgoing transfers of an account, or allows them again.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1545,10 +1542,10 @@ class MarketData:
 
 
 class FeedsStub:
-    """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
-    which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
-    updates, an empty response comes every few seconds.
+    """What happens, as a stream from any node. Each instrument and each account has a sequence, which counts its reports
+    and is equal on all nodes: a client that loses its node goes on at another one behind the last sequence that it has
+    seen. A node that cannot go on there, because that is too long ago, says so. Without updates, an empty response comes
+    every few seconds.
     """
 
     def __init__(self, channel):
@@ -1600,10 +1597,10 @@ class FeedsStub:
 
 
 class FeedsServicer:
-    """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
-    which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
-    updates, an empty response comes every few seconds.
+    """What happens, as a stream from any node. Each instrument and each account has a sequence, which counts its reports
+    and is equal on all nodes: a client that loses its node goes on at another one behind the last sequence that it has
+    seen. A node that cannot go on there, because that is too long ago, says so. Without updates, an empty response comes
+    every few seconds.
     """
 
     def Book(self, request, context):
@@ -1717,10 +1714,10 @@ def add_FeedsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Feeds:
-    """What happens, as a stream from any node, from feature level x.1 on. Each instrument and each account has a sequence,
-    which counts its reports and is equal on all nodes: a client that loses its node goes on at another one behind the
-    last sequence that it has seen. A node that cannot go on there, because that is too long ago, says so. Without
-    updates, an empty response comes every few seconds.
+    """What happens, as a stream from any node. Each instrument and each account has a sequence, which counts its reports
+    and is equal on all nodes: a client that loses its node goes on at another one behind the last sequence that it has
+    seen. A node that cannot go on there, because that is too long ago, says so. Without updates, an empty response comes
+    every few seconds.
     """
 
     @staticmethod

@@ -27,8 +27,8 @@ if _version_not_supported:
 
 
 class FuturesStub:
-    """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
-    OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
+    """Perpetual futures; see docs/reference/futures.md. Traders' commands go through OrderEntry. Reads are linearizable,
+    and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
 
     def __init__(self, channel):
@@ -75,8 +75,8 @@ class FuturesStub:
 
 
 class FuturesServicer:
-    """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
-    OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
+    """Perpetual futures; see docs/reference/futures.md. Traders' commands go through OrderEntry. Reads are linearizable,
+    and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
 
     def ListContract(self, request, context):
@@ -175,8 +175,8 @@ def add_FuturesServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Futures:
-    """Perpetual futures, from feature level x.10 on; see docs/reference/futures.md. Traders' commands go through
-    OrderEntry. Reads are linearizable, and any node serves them. Amounts are decimal strings in the contracts' asset.
+    """Perpetual futures; see docs/reference/futures.md. Traders' commands go through OrderEntry. Reads are linearizable,
+    and any node serves them. Amounts are decimal strings in the contracts' asset.
     """
 
     @staticmethod

@@ -32,8 +32,6 @@ class ReadsStub:
 
     Each read is served as a call of its method would be, with the same role, grants, response and errors. A message counts as
     one call against the client's rate, and each read after its first as a tenth of a call. Each read counts as an open call.
-
-    Nodes of older versions answer UNIMPLEMENTED: call the methods themselves there.
     """
 
     def __init__(self, channel):
@@ -56,8 +54,6 @@ class ReadsServicer:
 
     Each read is served as a call of its method would be, with the same role, grants, response and errors. A message counts as
     one call against the client's rate, and each read after its first as a tenth of a call. Each read counts as an open call.
-
-    Nodes of older versions answer UNIMPLEMENTED: call the methods themselves there.
     """
 
     def Stream(self, request_iterator, context):
@@ -91,8 +87,6 @@ class Reads:
 
     Each read is served as a call of its method would be, with the same role, grants, response and errors. A message counts as
     one call against the client's rate, and each read after its first as a tenth of a call. Each read counts as an open call.
-
-    Nodes of older versions answer UNIMPLEMENTED: call the methods themselves there.
     """
 
     @staticmethod

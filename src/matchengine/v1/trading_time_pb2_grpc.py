@@ -27,8 +27,8 @@ if _version_not_supported:
 
 class TradingTimeStub:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
-    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
-    7. Each of them can be repeated without effect.
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry. Each of them can be
+    repeated without effect.
     """
 
     def __init__(self, channel):
@@ -71,8 +71,8 @@ class TradingTimeStub:
 
 class TradingTimeServicer:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
-    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
-    7. Each of them can be repeated without effect.
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry. Each of them can be
+    repeated without effect.
     """
 
     def Calendars(self, request, context):
@@ -82,8 +82,8 @@ class TradingTimeServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetCalendar(self, request, context):
-        """Adds a calendar, or changes it. If that changes the scheduled phase of now, its instruments get that phase.
-        From machine level 8 on, this makes no trade; see Calendar.other_phases.
+        """Adds a calendar, or changes it. If that changes the scheduled phase of now, its instruments get that phase. This
+        makes no trade; see Calendar.other_phases.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -159,8 +159,8 @@ def add_TradingTimeServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class TradingTime:
     """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
-    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
-    7. Each of them can be repeated without effect.
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry. Each of them can be
+    repeated without effect.
     """
 
     @staticmethod
