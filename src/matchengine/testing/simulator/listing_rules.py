@@ -1,11 +1,11 @@
 """The rule of instruments that are changed or delisted: what becomes of their orders and positions.
 
-The machine without restarts, by which nodes are judged otherwise, would make the same mistakes as they do.  Here, what
-is right is worked out from the log and from earlier reports.
+Most rules compare a node with the oracle.  The oracle runs the same exchange, so it shares every mistake in these
+changes.  This rule therefore keeps its own model of instruments, open orders and positions, from commands and reports.
 """
 
 from collections import defaultdict
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -44,42 +44,70 @@ from matchengine.venue.exchange_machine import RecordedExchange
 _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
 #: Sizes of ticks and lots are compared in units of 10^-18.
 _DECIMALS: Final = 18
+_ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
 
-#: By account and instrument: what was bought and for how much, what was sold and for how much.
-type _Positions = dict[tuple[int, int], tuple[int, int, int, int]]
+
+class _Position(NamedTuple):
+    """What an account has traded in an instrument, in units that do not depend on the instrument's tick and lot."""
+
+    bought: int = 0
+    bought_notional: int = 0
+    sold: int = 0
+    sold_notional: int = 0
+
+    def with_fill(self, side: int, quantity: int, price: int) -> _Position:
+        """The position after a fill; a negative ``quantity`` takes a fill back."""
+        notional = quantity * price
+        if side == Side.BUY:
+            return self._replace(bought=self.bought + quantity, bought_notional=self.bought_notional + notional)
+        return self._replace(sold=self.sold + quantity, sold_notional=self.sold_notional + notional)
+
+
+#: By account and instrument.
+type _Positions = dict[tuple[int, int], _Position]
+
+
+class _PositionsRule(NamedTuple):
+    """The accepted ``command`` of a batch, by its number, from which on ``instrument`` keeps positions."""
+
+    command: int
+    instrument: int
 
 
 class _Listed(msgspec.Struct):
-    """An instrument with its tick and lot; ``is_booked`` says whether positions are, which a change gives ``heir``."""
+    """An instrument, with its tick and lot in units of 10^-18."""
 
     number: int
     tick: int
     lot: int
     is_delisted: bool = False
-    is_booked: bool = False
-    heir: int = 0
+    #: Whether its trades count for positions, which the rule POSITIONS turns on.
+    keeps_positions: bool = False
+    #: The number of the instrument that a change has put in its place, and that has its positions; 0 if there is none.
+    successor: int = 0
 
 
 class ListedInstruments(Checker):
     """An instrument is changed or delisted when none of its orders is open, and nothing happens in it afterwards.
 
-    Positions keep their worth in other ticks and lots.
+    A change of the tick or the lot leaves the quantities and notionals of positions as they are.
     """
 
     name = "listed instruments"
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        #: With their indexes, because empty batches are equal, and orders may expire with any of them.
+        #: The batches that the model has read.  The index tells empty ones apart, each of which may let orders expire.
         self._executed: set[tuple[Index, bytes]] = set()
         #: All instruments by their numbers, and the latest one of each symbol.
         self._listed: dict[int, _Listed] = {}
         self._latest: dict[bytes, _Listed] = {}
-        #: The instrument of each open order.
+        #: The instrument of each open order, by order id.
         self._open: dict[int, int] = {}
-        self._positions: _Positions = defaultdict(lambda: (0, 0, 0, 0))
+        self._positions: _Positions = defaultdict(_Position)
+        #: The ids of the trades that count for positions.  Only the bust of such a trade changes a position.
         self._booked_trades: set[int] = set()
-        #: What every node has to have behind a command that has changed an instrument.
+        #: For each batch that has listed, changed or delisted an instrument: the positions right after it.
         self._expected: dict[bytes, _Positions] = {}
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
@@ -88,7 +116,7 @@ class ListedInstruments(Checker):
         if not isinstance(exchange, RecordedExchange):
             return
         if (entry.index, entry.data) not in self._executed:
-            # Some node has executed every entry before, so this is the first time in the order of the log.
+            # Each node executes in the order of the log, so the first executions of all batches come in that order too.
             self._executed.add((entry.index, entry.data))
             self._read(process, entry, exchange)
             if answer_header(answer).kind == KIND_SPOT_LISTING:
@@ -108,13 +136,15 @@ class ListedInstruments(Checker):
     # --- definitions -----------------------------------------------------------------------
 
     def _define(self, process: SimulatedProcess, entry: Entry, number: int, reason: int) -> None:
+        """Check the answer to a definition, which has the instrument's ``number``, and apply it to the model."""
         defined = _definition_in(entry.data)
-        symbol, action = defined.symbol, defined.listing
+        symbol = defined.symbol
+        action = defined.listing
         tick = defined.tick_size * 10 ** (_DECIMALS - defined.price_decimals)
-        new = _Listed(len(self._listed) + 1, tick, defined.lot_size * 10 ** (_DECIMALS - defined.quantity_decimals))
+        lot = defined.lot_size * 10 ** (_DECIMALS - defined.quantity_decimals)
+        new = _Listed(len(self._listed) + 1, tick, lot)
         old = self._latest.get(symbol)
-        right = self._reasons(action, old, new)
-        if reason not in right:
+        if reason not in self._allowed_reasons(action, old, new):
             self.broken(f"{process.id} answers {Listing(action).name} of {symbol.decode()} with {Reason(reason).name}")
         if reason:
             return
@@ -124,12 +154,17 @@ class ListedInstruments(Checker):
         if action != Listing.DELIST:
             self._listed[new.number] = self._latest[symbol] = new
         if old is not None and action == Listing.CHANGE:
-            new.is_booked, old.heir = old.is_booked, new.number
-            for account in range(ACCOUNTS[0], ACCOUNTS[1] + 1):
-                self._positions[account, new.number] = self._positions.pop((account, old.number), (0, 0, 0, 0))
-        if number != (old if action == Listing.DELIST and old else new).number:
+            self._move_positions(old, new)
+        answered = old if old is not None and action == Listing.DELIST else new
+        if number != answered.number:
             self.broken(f"{process.id} gives {symbol.decode()} the number {number}")
         self._expected[entry.data] = self._positions.copy()
+
+    def _move_positions(self, old: _Listed, new: _Listed) -> None:
+        old.successor = new.number
+        new.keeps_positions = old.keeps_positions
+        for account in _ACCOUNTS:
+            self._positions[account, new.number] = self._positions.pop((account, old.number), _Position())
 
     def _list_spot(
         self, process: SimulatedProcess, entry: Entry, engine: MatchingEngine, number: int, reason: int
@@ -140,86 +175,89 @@ class ListedInstruments(Checker):
         self.context.count("listings with assets", not reason)
 
     def _list_contract(self, number: int, reason: int) -> None:
-        """A contract uses up a number.  Its positions are not booked in this way, so its sizes do not matter."""
+        """A contract uses up a number.  The clearing house keeps its positions, so its sizes do not matter here."""
         if not reason:
             self._listed.setdefault(number, _Listed(number, tick=1, lot=1))
 
-    def _reasons(self, action: int, old: _Listed | None, new: _Listed) -> tuple[Reason, ...]:
-        """How a definition may be answered."""
+    def _allowed_reasons(self, action: int, old: _Listed | None, new: _Listed) -> tuple[Reason, ...]:
+        """The reasons with which the exchange may answer a definition; ``old`` is the symbol's latest instrument."""
         if action == Listing.ADD:
             return (Reason.NONE if old is None or old.is_delisted else Reason.DUPLICATE_INSTRUMENT,)
         if old is None or old.is_delisted:
             return (Reason.UNKNOWN_INSTRUMENT if old is None else Reason.INSTRUMENT_DELISTED,)
         if old.number in self._open.values():
             return (Reason.ORDERS_ARE_OPEN,)
-        if action == Listing.DELIST or (old.tick % new.tick == 0 and old.lot % new.lot == 0):
+        divides_old_sizes = old.tick % new.tick == 0 and old.lot % new.lot == 0
+        if action == Listing.DELIST or divides_old_sizes:
             return (Reason.NONE,)
+        # The answer depends on whether all that the exchange keeps is a whole number of the new ticks and lots.
         return Reason.NONE, Reason.UNITS_DO_NOT_FIT
 
     def _compare(self, process: SimulatedProcess, engine: MatchingEngine, positions: _Positions) -> None:
         """Check that a node has no orders in delisted instruments, and exactly these positions."""
-        for account in range(ACCOUNTS[0], ACCOUNTS[1] + 1):
+        for account in _ACCOUNTS:
             for order in engine.open_orders(account):
                 if engine.is_delisted(order.instrument):
                     self.broken(f"{process.id} has an open order in instrument {order.instrument}, which is delisted")
         for listed in engine.instruments:
-            for account in range(ACCOUNTS[0], ACCOUNTS[1] + 1):
+            for account in _ACCOUNTS:
                 found = _position(engine, account, self._listed[listed.number])
-                if found != positions.get((account, listed.number), (0, 0, 0, 0)):
+                if found != positions.get((account, listed.number), _Position()):
                     self.broken(f"{process.id} has other positions of account {account} in {listed} than it has traded")
 
     # --- orders ----------------------------------------------------------------------------
 
     def _read(self, process: SimulatedProcess, entry: Entry, exchange: RecordedExchange) -> None:
-        """Learn from the reports about the last batch, those of orders that ended before it first."""
+        """Apply the reports of the batch that the exchange has just executed to the model."""
         reports = [each for each in last_reports(exchange, entry) if each.exec_type != ExecType.MOVEMENT]
+        # The first reports are notices of orders that time has ended.  They belong to no command of the batch.
         notices = max(size_of(exchange.engine.take_notices()) - ANSWER_HEADER_BYTES, 0) // REPORT_BYTES
         for report in reports[:notices]:
             self._learn(process, report)
         del reports[:notices]
-        begins = _bookings(entry.data, reports)
+        rules = _positions_rules(entry.data, reports)
         for report in reports:
-            # Orders may trade within a batch of rules, behind the one that lets positions be booked.
-            while begins and report.command >= begins[0][0]:
-                self._listed[begins.pop(0)[1]].is_booked = True
+            # A batch of rules can end an auction.  Those trades count only if the rule POSITIONS came earlier.
+            while rules and report.command >= rules[0].command:
+                self._listed[rules.pop(0).instrument].keeps_positions = True
             self._learn(process, report)
-        for _, instrument in begins:
-            self._listed[instrument].is_booked = True
+        for rule in rules:
+            self._listed[rule.instrument].keeps_positions = True
 
     def _learn(self, process: SimulatedProcess, report: FullReport) -> None:
-        exec_type, instrument, order_id = report.exec_type, report.instrument, report.order_id
+        exec_type = report.exec_type
+        instrument = report.instrument
         if exec_type in _REJECTIONS or not instrument:
             return
         listed = self._listed[instrument]
         if exec_type == ExecType.TRADE_CANCEL:
             if report.trade_id in self._booked_trades:
-                self._book(report, -1)
+                self._book(report, sign=-1)
             return
         if listed.is_delisted:
             self.broken(f"{process.id} reports {ExecType(exec_type).name} in a delisted instrument")
         if report.leaves_qty:
-            self._open[order_id] = instrument
+            self._open[report.order_id] = instrument
         else:
-            self._open.pop(order_id, None)
-        if exec_type == ExecType.TRADE and listed.is_booked:
+            self._open.pop(report.order_id, None)
+        if exec_type == ExecType.TRADE and listed.keeps_positions:
             self._booked_trades.add(report.trade_id)
-            self._book(report, 1)
+            self._book(report, sign=1)
 
     def _book(self, fill: FullReport, sign: int) -> None:
+        """Add a fill to its account's position, or with the sign -1 take it back."""
         listed = self._listed[fill.instrument]
-        quantity, price = sign * fill.last_qty * listed.lot, fill.last_px * listed.tick
-        while listed.heir:
-            listed = self._listed[listed.heir]
-        place = fill.account, listed.number
-        bought, bought_amount, sold, sold_amount = self._positions[place]
-        if fill.side == Side.BUY:
-            self._positions[place] = bought + quantity, bought_amount + quantity * price, sold, sold_amount
-        else:
-            self._positions[place] = bought, bought_amount, sold + quantity, sold_amount + quantity * price
+        quantity = sign * fill.last_qty * listed.lot
+        price = fill.last_px * listed.tick
+        # A bust may come after changes of the instrument, which have moved the position.
+        while listed.successor:
+            listed = self._listed[listed.successor]
+        key = fill.account, listed.number
+        self._positions[key] = self._positions[key].with_fill(fill.side, quantity, price)
 
 
 def last_reports(exchange: RecordedExchange, entry: Entry) -> list[FullReport]:
-    """Those of the batch of an entry that the exchange has just executed."""
+    """The full reports of the batch in ``entry``, which the exchange has just executed."""
     *_, batch = exchange.journal.view.tables[-1].batches(entry.index - 1)
     return [each for chunk in batch.reports for each in unpack_full_reports(chunk)]
 
@@ -232,26 +270,27 @@ def _definition_in(batch: bytes) -> Definition:
     return unpack_definition(pack_batch_header(KIND_INSTRUMENT, 1) + listing.definition)
 
 
-def _bookings(data: bytes, reports: list[FullReport]) -> list[tuple[int, int]]:
-    """At which of its commands a batch of rules begins to book positions, and in which instruments."""
+def _positions_rules(data: bytes, reports: list[FullReport]) -> list[_PositionsRule]:
+    """The commands of a batch that have turned positions on, in order."""
     if batch_header(data).kind != KIND_RULES or any(report.reason == Reason.MALFORMED_BATCH for report in reports):
         return []
     rejected = {report.command for report in reports if report.exec_type in _REJECTIONS}
     return [
-        (position, command.instrument)
-        for position, command in enumerate(unpack_batch(data))
-        if (command.type, command.setting) == (CommandType.SET_RULE, Rule.POSITIONS) and position not in rejected
+        _PositionsRule(number, command.instrument)
+        for number, command in enumerate(unpack_batch(data))
+        if (command.type, command.setting) == (CommandType.SET_RULE, Rule.POSITIONS) and number not in rejected
     ]
 
 
-def _position(engine: MatchingEngine, account: int, listed: _Listed) -> tuple[int, int, int, int]:
+def _position(engine: MatchingEngine, account: int, listed: _Listed) -> _Position:
+    """The position that a node has, in the units of the model."""
     found = engine.position(account, listed.number)
     if found is None:
-        return 0, 0, 0, 0
+        return _Position()
     notional = listed.tick * listed.lot
-    return (
-        found.bought * listed.lot,
-        found.bought_amount * notional,
-        found.sold * listed.lot,
-        found.sold_amount * notional,
+    return _Position(
+        bought=found.bought * listed.lot,
+        bought_notional=found.bought_amount * notional,
+        sold=found.sold * listed.lot,
+        sold_notional=found.sold_amount * notional,
     )
