@@ -1,7 +1,18 @@
 """What the journal keeps, and how a reader names a part of it.
 
-The journal has two columns of packed records.  REPORTS has full reports, in one run for each account and one for all
-that have no sequence.  BOOKS has one run for each instrument: for each batch a mark, then the batch's book updates.
+The journal has two *columns* of packed records: REPORTS has the full reports, and BOOKS has the updates of order books.
+The modules of the journal use these words for their parts:
+
+run
+    The records of one account in REPORTS, or of one instrument in BOOKS, in the order of the log.  The number of that
+    account or instrument is the run's *key*.  A run is stored in one piece, so that a feed reads only its own records.
+mark
+    The record that precedes the updates of one batch in an instrument's run.  An update has no sequence, log index or
+    time, so the mark has them for all updates up to the next mark.
+term
+    A search term, as in the index of a book; it has nothing to do with Raft's terms.  One example is "account 7 has
+    used the client id 12".  A segment stores a short hash of each term that is true of it, the *fingerprint*, so that
+    a search opens only the segments that may have what it looks for.
 """
 
 from collections.abc import Generator, Iterable
@@ -18,24 +29,35 @@ type Search[R] = Generator[None, None, R]
 REPORTS: Final = 0
 BOOKS: Final = 1
 
-#: The key of the run of rejections and of all reports of machine level 0, which is no account.
+#: The key of the run of reports without a sequence: rejections, and all of machine level 0.  It is no account.
 UNNUMBERED: Final = 2**32
 #: In the place of a key: the records of all runs.
 ANY: Final = -1
 
-#: 0 in the place of an action, instrument, sequence before the batch, sequence behind it, index, exchange time
+#: The fields of a mark: instrument, its sequence before the batch, its sequence after the batch, index, exchange time.
 #:
-#: It has the size of a book update, and the instrument at the same offset.
+#: A mark has the size of a book update, and the instrument at the same offset.  It begins with 0 where an update has
+#: its action, which tells the two apart.
 MARK: Final = Struct("<4xIqqqq")
 
-#: first key, last key, sequence and index of the last record, least and greatest time, greatest order id and trade id
-#:
-#: What a reader needs to know to skip a block.
+#: What a reader needs to know to skip a block: the keys of its first and last run, the sequence and the index of its
+#: last record, its least and greatest time, and its greatest order id and trade id.
 BOUNDS: Final = Struct("<8q")
 
-#: The kinds of terms by which segments are found: the run of an account, its fills, one of its client ids, an order
-#: that was entered in an earlier segment, the run of an instrument, its trades.
-ACCOUNT, FILLS, CLIENT_ID, OLD_ORDER, INSTRUMENT, TRADES = range(6)
+# The kinds of terms, each with what it says about a segment.  Stored fingerprints depend on these numbers.
+#: It has reports of an account.
+ACCOUNT: Final = 0
+#: It has fills of an account.
+FILLS: Final = 1
+#: It has reports in which an account uses a client id.
+CLIENT_ID: Final = 2
+#: It has reports of an order that was entered in an earlier segment.
+OLD_ORDER: Final = 3
+#: It has records of an instrument's book.
+INSTRUMENT: Final = 4
+#: It has trades of an instrument.
+TRADES: Final = 5
+
 #: The fingerprints of terms are stored in this many partitions, of which a search reads one.
 PARTITIONS: Final = 128
 FINGERPRINT_BYTES: Final = 4
@@ -65,7 +87,7 @@ class ExecutedBatch(msgspec.Struct, gc=False):
 
 
 def pack_marks(sequences: Iterable[tuple[int, int, int]], index: int, time: int) -> bytes:
-    """The marks of a batch that takes each (instrument, sequence before, sequence behind)."""
+    """The marks of a batch; ``sequences`` has (instrument, sequence before the batch, sequence after it) for each."""
     marks = b""
     for instrument, previous, sequence in sequences:
         marks += MARK.pack(instrument, previous, sequence, index, time)
@@ -85,7 +107,7 @@ class Step(msgspec.Struct, frozen=True, gc=False):
 class Match(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """The records for which all fields hold; ranges include both ends.
 
-    ``key`` is a run, or ANY for all but UNNUMBERED.  The fields from ``account`` on are for reports only, and those
+    ``key`` names a run, or is ANY for all but UNNUMBERED.  The fields from ``account`` on are for reports only; those
     that are ANY or empty hold for all.  ``instruments`` has a byte for each number, which is 1 for those that match.
     With ``asset``, only reports match that move it, or with ANY any asset.
 
@@ -112,8 +134,8 @@ class Match(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 class Encoded(NamedTuple):
     """A column as a segment has it: the runs in the order of their keys, cut into packed ``blocks``.
 
-    ``bounds`` has BOUNDS for each block, ``order`` the packed rank of each record's run in the order of the log, and
-    ``terms`` the 64-bit hashes of the terms that occur.
+    ``bounds`` has BOUNDS for each block, and ``terms`` the 64-bit hashes of the column's terms.  ``order`` restores the
+    order of the log: for each record in that order, it has the position of the record's run among the runs, packed.
     """
 
     blocks: list[bytes]
