@@ -5,35 +5,28 @@ argument of a single call.
 
 Rules of this file.  Numbers that are clearly valid take a vectorized fast path.  Every other value goes through the
 parser of a single argument, once per dictionary entry if the column is dictionary-encoded, so the accepted values and
-the errors are the same.  As an exception, a column also accepts a whole float or Decimal for an integer.  Columns of
-pandas, Polars and Arrow are recognized by their methods; none of these packages is imported.
+the errors are the same.  As an exception, a column also accepts a whole float or Decimal for an integer.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sized
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
 from itertools import repeat
-from operator import is_
-from types import NoneType
-from typing import Any, Final
+from typing import Any
 
 import numpy as np
 
 from matchengine.book import row_loops
 from matchengine.book.arguments import as_whole, parse_choice, parse_client_id, parse_flag, parse_whole
+from matchengine.book.cells import Array, cells_of, repeated_cells
 from matchengine.book.scales import Scale, is_near
 from matchengine.book.times import parse_time
 from matchengine.exchange.types import MAX_INT64
 
-type Array = np.ndarray[Any, Any]
 #: Parses one value.  The first argument is the field name for error messages.
 type _Parser = Callable[[str, Any], int]
 #: A vectorized fast path.  It returns the engine's numbers for an array of cells, and a mask of the valid results.
 type _Shortcut = Callable[[Array], tuple[Array, Array]]
-
-#: The methods that find and drop empty cells in pandas, Polars and Arrow.
-_NULL_METHODS: Final = (("isna", "dropna"), ("is_null", "drop_nulls"), ("is_null", "drop_null"))
 
 
 class MissingValueError(TypeError, ValueError):
@@ -49,25 +42,8 @@ class Column:
     def __init__(self, name: str, given: Any, length: int) -> None:
         self.name = name
         self._is_one_value = length_of(name, given) is None
-        #: Each row's index into ``_values``, if the column is dictionary-encoded.  None for a column of plain numbers
-        #: or times, whose ``_values`` have one entry per row.
-        self._codes: Array | None
-        if self._is_one_value:
-            self._values = _objects([np.asarray(given)[()]])
-            self._codes = np.broadcast_to(0, length)
-            self.is_empty: Array = np.full(length, _is_empty(self._values[0]))
-            return
-        is_null, others = _without_nulls(given, length)
-        values, codes = _encoded(others)
-        if codes is None:
-            is_empty = values != values  # noqa: PLR0124 - NaN and NaT
-            values = _spread(values, is_null, 0)
-        else:
-            is_empty = _are_empty(values)[codes]
-            codes = _spread(codes, is_null, 0)
-        self._values = values
-        self._codes = codes
-        self.is_empty = _spread(is_empty, is_null, True)
+        cells = repeated_cells(given, length) if self._is_one_value else cells_of(given)
+        self._values, self._codes, self.is_empty = cells
 
     @property
     def has_texts(self) -> bool:
@@ -183,7 +159,7 @@ def length_of(name: str, given: Any) -> int | None:
     shape = getattr(given, "shape", None)
     if shape is not None and len(shape) > 1:
         raise ValueError(f"{name}: the shape {shape} is not that of one column; pass a table as the first argument")
-    is_one_value = shape == () or isinstance(given, str | bytes) or not hasattr(given, "__len__")
+    is_one_value = shape == () or isinstance(given, str | bytes) or not isinstance(given, Sized)
     if isinstance(given, Mapping | set | frozenset):
         raise TypeError(f"{name}: a {type(given).__name__} is not a column; give a list or an array")
     return None if is_one_value else len(given)
@@ -233,106 +209,3 @@ def _plain_nanoseconds(cells: Array, lowest: int) -> tuple[Array, Array]:
 
 def _highest_exact(dtype: Any) -> int:
     return int(2 ** (np.finfo(dtype).nmant + 1)) - 1
-
-
-def _are_empty(values: Array) -> Array:
-    types = set(map(type, values.tolist())) - {NoneType}
-    if types <= {str}:
-        return ~values.astype(bool)
-    if types == {float}:
-        result: Array = np.isnan(values.astype(np.float64))
-        return result
-    if types <= {int, Decimal}:
-        return np.fromiter(map(is_, values, repeat(None)), bool, len(values))
-    return np.fromiter(map(_is_empty, values), bool, len(values))
-
-
-def _is_empty(value: Any) -> bool:
-    if isinstance(value, str):
-        return not value
-    if isinstance(value, float | np.floating | np.datetime64 | np.timedelta64):
-        return bool(value != value)  # noqa: PLR0124 - NaN and NaT
-    return value is None or type(value).__name__ in ("NAType", "NaTType")
-
-
-def _without_nulls(column: Any, length: int) -> tuple[Array, Any]:
-    """The null mask, and the cells that it does not cover.  In a list or a plain array, no cell is masked.
-
-    With the nulls left in, NumPy would round large integers to floats.
-    """
-    if isinstance(column, np.ma.MaskedArray):
-        return np.ma.getmaskarray(column), column.compressed()
-    # Polars would create a Python object for each string or decimal.  Arrow avoids that, if pyarrow is installed.
-    if hasattr(column, "to_arrow") and str(getattr(column, "dtype", "")).startswith(("String", "Decimal")):
-        with suppress(ImportError):
-            column = column.to_arrow()
-    # Polars exports its strings as string_view, from which Arrow cannot drop nulls.
-    if str(getattr(column, "type", "")) == "string_view":
-        column = column.cast("large_string")
-    for find, drop in _NULL_METHODS:
-        if hasattr(column, find) and hasattr(column, drop):
-            return np.asarray(getattr(column, find)(), bool), getattr(column, drop)()
-    return np.zeros(length, bool), column
-
-
-def _spread(cells: Array, is_null: Array, filler: Any) -> Array:
-    if not is_null.any():
-        return cells
-    spread = np.full(len(is_null), filler, cells.dtype)
-    spread[~is_null] = cells
-    return spread
-
-
-def _encoded(column: Any) -> tuple[Array, Array | None]:
-    """Dictionary-encode a column: return its values, and each cell's index into them.
-
-    A column of plain numbers or times is not encoded.  It is returned as a NumPy array, with None for the indices.
-    """
-    if hasattr(column, "dictionary_encode") and len(column) and np.asarray(column[:1]).dtype.kind == "O":
-        # Arrow deduplicates strings and decimals without creating a Python object for each cell.
-        whole = column.combine_chunks() if hasattr(column, "combine_chunks") else column
-        with suppress(NotImplementedError):
-            encoded = whole.dictionary_encode()
-            return _objects(_arrow_values(encoded.dictionary)), np.asarray(encoded.indices)
-    if getattr(getattr(column, "dtype", None), "tz", None):
-        return np.asarray(column, f"datetime64[{column.dtype.unit}]"), None
-    if isinstance(column, list | tuple):
-        types = set(map(type, column))
-        # NumPy would coerce a mixed list to one dtype, which could turn True into 1 or round a large integer.
-        if len(types) > 1 or types & {str, Decimal}:
-            return _different_values(list(column))
-    array = np.asarray(column)
-    if array.ndim > 1:
-        return _different_values(list(column))
-    if array.dtype.kind == "b":
-        return _objects([np.False_, np.True_]), array.astype(np.uint8)
-    return (array, None) if array.dtype.kind in "iufmM" else _different_values(array.tolist())
-
-
-def _arrow_values(array: Any) -> list[Any]:
-    # Going through strings is three times as fast as Arrow's own conversion to Decimal.
-    if str(array.type).startswith("decimal"):
-        return [*map(Decimal, array.cast("string").to_pylist())]
-    values: list[Any] = array.to_pylist()
-    return values
-
-
-def _different_values(cells: list[Any]) -> tuple[Array, Array]:
-    types = set(map(type, cells)) - {NoneType}
-    # Values of different types can be equal, like True and 1, while only one is valid, so they must not be merged.
-    are_comparable = len(types - {str}) <= 1
-    # Deduplicating these numbers would take longer than converting each of them.
-    are_numbers = types in ({Decimal}, {float}, {int})
-    if are_comparable and not are_numbers:
-        with suppress(TypeError):
-            rows_by_value: dict[Any, int] = {}
-            first_rows = np.fromiter(
-                map(rows_by_value.setdefault, cells, range(len(cells)), strict=True), np.intp, len(cells)
-            )
-            places = np.cumsum(first_rows == np.arange(len(cells))) - 1
-            return _objects([*rows_by_value]), places[first_rows]
-    return _objects(cells), np.arange(len(cells))
-
-
-def _objects(values: list[Any]) -> Array:
-    return np.fromiter(values, object, len(values))

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec import structs
 
-from matchengine.book.columns import Array
+from matchengine.book.cells import Array
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.plain_rows import DepthWriter, RowRunner
 from matchengine.book.row_loops import loops_for

@@ -25,7 +25,7 @@ from matchengine.util.extras import needs_extra
 with needs_extra("data"):
     import numpy as np
 
-    from matchengine.book.columns import Array
+    from matchengine.book.cells import Array
     from matchengine.book.depth_arrays import empty_depth, parse_levels
     from matchengine.book.recordings import RecordingRunner, with_recorded_effects
     from matchengine.book.rows import REPORT, Rows, parse_rows, steps_of

@@ -12,7 +12,7 @@ import numpy as np
 from msgspec import structs
 
 from matchengine.book import arguments
-from matchengine.book.columns import Array
+from matchengine.book.cells import Array
 from matchengine.book.commands import INSTRUMENT, Commands
 from matchengine.book.scales import Scale, shown
 from matchengine.book.tables import Table
