@@ -45,6 +45,28 @@ _FIRST_ORDERS: Final = 60
 _NOISE_UNITS: Final = 50
 #: The exchange allows an iceberg this many slices.
 _SLICES: Final = 100
+#: A maker moves its quotes by one spread when its position is this many of its orders.
+_ORDERS_PER_SKEW: Final = 20
+#: How often a maker replaces an order that seems right.
+_REFRESH_CHANCE: Final = 0.2
+#: The deep maker's stake has its depth this many times, so the depth remains after users have filled it twice.
+_DEPTHS_IN_STAKE: Final = 3
+#: The trend is the price's distance from its moving average over about this many turns.
+_TREND_TURNS: Final = 20
+#: The trend follower ignores a trend of up to this many spreads.
+_MIN_TREND_SPREADS: Final = 2
+#: How often it trades in a turn with a trend.
+_FOLLOW_CHANCE: Final = 0.3
+#: Its largest position, in its orders.
+_MAX_TREND_ORDERS: Final = 20
+#: The noise trader keeps as many resting orders as this many turns have commands.
+_NOISE_TURNS: Final = 20
+#: How often its order takes from the book, and does not rest.
+_TAKE_CHANCE: Final = 0.3
+#: The mean distance of its resting orders from the price, in spreads.
+_NOISE_SPREADS: Final = 5
+#: The time for which the volatility is given.
+_MINUTE_S: Final = 60
 
 
 class MarketSettings(msgspec.Struct, frozen=True):
@@ -197,7 +219,8 @@ class Maker(Agent):
         """The client id, side, lots and price of both orders."""
         width = self._number + 1
         lots = min(self._lots * width, self._grid.most)
-        middle = view.value - view.spread * max(-_MAX_SKEW, min(_MAX_SKEW, self.position / (20 * lots)))
+        skew = self.position / (_ORDERS_PER_SKEW * lots)
+        middle = view.value - view.spread * max(-_MAX_SKEW, min(_MAX_SKEW, skew))
         for cl_ord_id, side, distance in ((_BID, Side.BUY, -width), (_ASK, Side.SELL, width)):
             yield cl_ord_id, side, lots, self._on_grid(side, middle + distance * view.spread)
 
@@ -207,7 +230,7 @@ class Maker(Agent):
             if (known := self._open.get(cl_ord_id)) is None:
                 yield self._order(cl_ord_id, side, lots, price)
             # Also an order that seems right: only the answer tells that a stranger has traded with it.
-            elif known != (side, price, lots) or chance.random() < 0.2:
+            elif known != (side, price, lots) or chance.random() < _REFRESH_CHANCE:
                 yield self._change(CommandType.REPLACE, cl_ord_id, _REPLACE, price, lots)
 
 
@@ -220,8 +243,8 @@ class DeepMaker(Maker):
 
     @property
     def stake(self) -> int:
-        """See :class:`Agent`.  The depth remains after users have filled it twice."""
-        return super().stake + 3 * self._depth
+        """See :class:`Agent`."""
+        return super().stake + _DEPTHS_IN_STAKE * self._depth
 
     def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:  # noqa: ARG002 - of the contract
         """New orders in each turn: a replacement would be refused after a fill, or meet its own other side."""
@@ -236,9 +259,11 @@ class TrendFollower(Agent):
 
     def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
         """See :class:`Agent`."""
-        if abs(view.trend) > 2 * view.spread and chance.random() < 0.3:
+        has_trend = abs(view.trend) > _MIN_TREND_SPREADS * view.spread
+        if has_trend and chance.random() < _FOLLOW_CHANCE:
             side = Side.BUY if view.trend > 0 else Side.SELL
-            if abs(self.position + (self._lots if side == Side.BUY else -self._lots)) <= 20 * self._lots:
+            position = self.position + (self._lots if side == Side.BUY else -self._lots)
+            if abs(position) <= _MAX_TREND_ORDERS * self._lots:
                 yield self._taking_order(_BID, side, self._lots, view)
 
 
@@ -249,7 +274,7 @@ class Noise(Agent):
         super().__init__(name, settings, instrument, number, grid)
         self._ids = 0
         self._sent: deque[int] = deque()
-        self._max_open = 20 * settings.commands
+        self._max_open = _NOISE_TURNS * settings.commands
 
     def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
         """Commands without an end."""
@@ -259,7 +284,7 @@ class Noise(Agent):
                 if oldest in self._open:
                     yield self._change(CommandType.CANCEL, oldest)
                     continue
-            yield self.new_order(view, chance, rests=chance.random() >= 0.3)
+            yield self.new_order(view, chance, rests=chance.random() >= _TAKE_CHANCE)
 
     def withdraw(self, view: _View) -> Iterator[bytes]:
         """Cancels of the orders that the value has left behind."""
@@ -271,13 +296,11 @@ class Noise(Agent):
     def new_order(self, view: _View, chance: random.Random, *, rests: bool) -> bytes:
         """An order on either side."""
         self._ids += 1
-        side, lots = (
-            chance.choice((Side.BUY, Side.SELL)),
-            chance.randint(self._grid.unit, _NOISE_UNITS * self._grid.unit),
-        )
+        side = chance.choice((Side.BUY, Side.SELL))
+        lots = chance.randint(self._grid.unit, _NOISE_UNITS * self._grid.unit)
         if not rests:
             return self._taking_order(self._ids, side, lots, view)
-        away = 1 + int(chance.expovariate(1 / (5 * view.spread)))
+        away = 1 + int(chance.expovariate(1 / (_NOISE_SPREADS * view.spread)))
         self._sent.append(self._ids)
         return self._order(
             self._ids, side, lots, self._on_grid(side, view.price + (-away if side == Side.BUY else away))
@@ -338,25 +361,37 @@ class Agents:
         ``jump`` multiplies the price.  That is a fresh start, so none of their orders trades in the gap.
         ``backstop`` gets the new value, and returns commands that precede all their orders.
         """
-        settings, view, chance = self.settings, self._view, self._chance
-        view.value *= jump * math.exp(
-            chance.gauss(0, settings.volatility * math.sqrt((seconds or settings.turn_s) / 60))
-        )
-        view.value = min(max(view.value, self.first / _RANGE), self.first * _RANGE)
-        start = [command.pack() for command in backstop(round(view.value))]
+        self._move_value(seconds or self.settings.turn_s, jump)
+        start = [command.pack() for command in backstop(round(self.value))]
         if not self._has_answer or jump != 1:
             start = [*(agent.leave() for agent in self.all), *start, *self._fresh_start()]
         self._has_answer = False
+        self._observe_price()
+        return pack_batch(b"".join(start + self._commands(seconds)))
+
+    def _move_value(self, seconds: float, jump: float) -> None:
+        """One step of the value's random walk."""
+        deviation = self.settings.volatility * math.sqrt(seconds / _MINUTE_S)
+        factor = jump * math.exp(self._chance.gauss(0, deviation))
+        self._view.value = min(max(self.value * factor, self.first / _RANGE), self.first * _RANGE)
+
+    def _observe_price(self) -> None:
+        """Bring the view's price and trend up to the last trade."""
+        view = self._view
         view.price = min(max(self.last, view.worst(Side.SELL)), view.worst(Side.BUY))
-        self._average += (view.price - self._average) / 20
+        self._average += (view.price - self._average) / _TREND_TURNS
         view.trend = view.price - self._average
+
+    def _commands(self, seconds: float) -> list[bytes]:
+        """What the agents want to do, with noise up to a turn's number of commands."""
+        view = self._view
         commands = [*self._noise.withdraw(view)]
-        commands += [command for agent in self._acting for command in agent.act(view, chance)]
-        noise = self._noise.act(view, chance)
-        commands += [next(noise) for _ in range(settings.commands - len(commands))]
-        if seconds > settings.turn_s:  # it may be all that a candle has
-            commands.append(self._noise.new_order(view, chance, rests=False))
-        return pack_batch(b"".join(start + commands))
+        commands += [command for agent in self._acting for command in agent.act(view, self._chance)]
+        noise = self._noise.act(view, self._chance)
+        commands += [next(noise) for _ in range(self.settings.commands - len(commands))]
+        if seconds > self.settings.turn_s:  # it may be all that a candle has
+            commands.append(self._noise.new_order(view, self._chance, rests=False))
+        return commands
 
     def _fresh_start(self) -> list[bytes]:
         self._average = self._view.price = self.last = round(self._view.value)
