@@ -8,7 +8,6 @@ from matchengine.sync import ExchangeClient
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.callers import MAX_BATCHED
-from matchengine.venue.client.exchange import OrderWire
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
 from matchengine.venue.typed_commands import pack_commands
 
@@ -71,10 +70,9 @@ def test_any_number_of_the_largest_commands_can_be_sent_at_once(client):
     assert [(each.command, each.exec_type) for each in reports] == [(number, "0") for number in range(MAX_BATCHED)]
 
 
-@pytest.mark.parametrize("limit", ["max_orders", "max_stop_orders", "max_oco_pairs"])
-def test_a_node_that_would_ignore_a_limit_finds_no_command(limit):
-    command = pb.Command(account=1, new_order=STOP, conditions={limit: 5})
-    (sent,) = OrderWire().request(1, 1, 0, [command], 0).commands
-    assert sent.WhichOneof("command") == "limited"
+@pytest.mark.parametrize("wrapper", ["newer", "conditional", "limited"])
+def test_a_command_that_a_client_of_the_previous_release_has_wrapped_is_packed_as_itself(wrapper):
+    command = pb.Command(account=1, new_order=STOP, conditions={"max_orders": 5})
+    sent = pb.Command(**{wrapper: command})
     instruments = {"ACME": Instrument(1, "ACME", 2, 0, 1, 1)}.get
     assert pack_commands([sent], instruments) == pack_commands([command], instruments)
