@@ -17,6 +17,8 @@ import pytest
 from tests.book.stored_books import REPORTING, STORED, reporting_book, sequel, varied_book
 
 from matchengine import BUY, DAY, FOK, GTC, IOC, SELL, OrderBook
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -169,6 +171,17 @@ def test_the_pickles_of_all_versions_open(book):
     books = [pickle.loads(each.read_bytes()) for each in STORED.glob("*.pickle")]
     assert books
     assert [*map(sequel, books)] == [sequel(varied_book())] * len(books)
+
+
+@pytest.mark.parametrize("file", sorted(STORED.rglob("*.pickle")), ids=lambda file: str(file.relative_to(STORED)))
+def test_a_stored_book_and_its_copies_have_the_rules_of_a_new_book(book, file):
+    stored = pickle.loads(file.read_bytes())
+    for each in (stored.copy(), copy.copy(stored), copy.deepcopy(stored), stored):
+        engine = MatchingEngine()
+        engine.restore(each.__getstate__()["snapshot"])
+        assert engine.level == NEWEST_LEVEL
+        # The rules of 0.9.0 reject an order by amount that has a price.
+        assert each.limit(BUY, price="101", amount="505", time_in_force=IOC).filled == 5
 
 
 def test_the_pickles_with_floats_and_reports_open(book):

@@ -32,6 +32,7 @@ from matchengine.errors import NewerVersionError
 from matchengine.exchange import codec
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import CommandRecord
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Phase, Rule
 from matchengine.venue.client.order_constants import BUY, SELL
@@ -559,6 +560,8 @@ class OrderBook(_Generic[Value]):
             raise NewerVersionError(f"order book: format {state['format']} is newer than {_PICKLE_FORMAT}; upgrade")
         engine = MatchingEngine()
         engine.restore(state["snapshot"])
+        # The snapshot has the level of the version that wrote it, and thereby that version's rules.
+        engine.raise_level(NEWEST_LEVEL)
         core = _core_of(engine, state["last_unnamed"], floats=state.get("floats", False))
         if "reporter" in state:
             core.reporter = Reporter(engine, core.decoder)
