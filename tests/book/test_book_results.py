@@ -94,12 +94,6 @@ def test_msgspec_decodes_an_order_with_its_kind_of_number():
         assert msgspec.json.decode(msgspec.json.encode(order), type=kind) == order
 
 
-def test_only_a_book_with_new_settings_has_the_new_format():
-    assert OrderBook().__getstate__().keys() == {"format", "snapshot", "last_unnamed", "attributes"}
-    books = [OrderBook(), OrderBook(floats=True), OrderBook(reports=True)]
-    assert [each.__getstate__()["format"] for each in books] == [1, 2, 2]
-
-
 class Recording(OrderBook):
     __slots__ = ("__private", "unset")
 

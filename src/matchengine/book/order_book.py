@@ -37,10 +37,8 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import MAX_INT64, CommandType, OrdType, Phase, Rule
 from matchengine.venue.client.order_constants import BUY, SELL
 
-#: Only a book with floats or reports is pickled in format 2, which older versions refuse.  Every other book uses
-#: format 1, so that those versions can still load it.
+#: Format 1, which is only read, has neither floats nor reports.
 _PICKLE_FORMAT: Final = 2
-_PLAIN_PICKLE_FORMAT: Final = 1
 #: How many price levels per side a printed book shows.
 _PRINTED_LEVELS: Final = 10
 #: A subclass that overrides one of these methods controls how it is pickled and copied.
@@ -541,15 +539,14 @@ class OrderBook(_Generic[Value]):
         core = self.__core
         with core.lock:
             state = {
-                "format": _PLAIN_PICKLE_FORMAT,
+                "format": _PICKLE_FORMAT,
                 "snapshot": [*core.engine.snapshot()],
                 "last_unnamed": core.last_unnamed,
                 "attributes": vars(self),
+                "floats": core.decoder.has_floats,
             }
-            if core.decoder.has_floats:
-                state |= {"format": _PICKLE_FORMAT, "floats": True}
             if core.reporter:
-                state |= {"format": _PICKLE_FORMAT, "reporter": core.reporter.state()}
+                state["reporter"] = core.reporter.state()
         # A subclass with its own state methods takes care of its slots itself.
         if not _overrides(type(self), _STATE_METHODS) and (slots := _added_slots(self)):
             state["slots"] = picklable(slots, OrderBook)

@@ -112,11 +112,7 @@ class Reporter:
         return twin
 
     def state(self) -> dict[str, Any]:
-        """The state for a pickle, with reports as tuples.
-
-        With ``Report`` objects, an older version would fail to find that class while unpickling.  With tuples, it
-        reaches the format check, which gives a clearer error.
-        """
+        """The state for a pickle, with reports as tuples."""
         reports = [(each.order, each.type, each.trade, each.time, each.reason) for each in self.untaken]
         return {"reports": reports, "stops": [*self.stops]}
 
