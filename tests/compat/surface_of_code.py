@@ -6,34 +6,32 @@ import enum
 import inspect
 import pkgutil
 import re
-import warnings
 from importlib import import_module
 from pathlib import Path
 from typing import Unpack, get_args, get_origin, is_typeddict
 from unittest import mock
 
+from docs.python_pages import PUBLIC_MODULES
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
 
 import matchengine
 from matchengine.cli.main import app
-from matchengine.compat import PUBLIC_MODULES
+from matchengine.gateways.web.application import make_application
+from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
+from matchengine.gateways.web.spot.operations import OPERATIONS
 
 #: The modules whose ``__all__`` is the library; generated messages are public as a whole.
 PUBLIC = set(PUBLIC_MODULES)
 #: Classes that public functions take or return, modules that the documents name, and the fixtures for pytest.
 ALSO_PUBLIC = {
-    "matchengine.client.exchange:ExchangeClient",
-    "matchengine.client.exchange:ExchangeReader",
-    "matchengine.client.feed_batches:ReportBatch",
-    "matchengine.client.feed_batches:TradeBatch",
-    "matchengine.client.live_books:LiveBook",
-    "matchengine.client.live_books:LiveQueues",
     "matchengine.exchange.full_reports",
     "matchengine.exchange.money_codec",
     "matchengine.exchange.movements",
-    "matchengine.testing.linearizability",
-    "matchengine.testing.records",
+    "matchengine.venue.client.feed_batches:ReportBatch",
+    "matchengine.venue.client.feed_batches:TradeBatch",
     "matchengine.venue.client.fundings",
+    "matchengine.venue.client.live_books:LiveBook",
+    "matchengine.venue.client.live_books:LiveQueues",
     "pytest_matchengine:binance",
     "pytest_matchengine:binance_futures",
     "pytest_matchengine:venue",
@@ -45,17 +43,16 @@ GENERATED = ("matchengine.v1", "matchengine.wire")
 def find(place):
     """What ``from module import name`` gives for ``module:name``; None if it fails."""
     module, _, name = place.partition(":")
-    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-        try:
-            return getattr(__import__(module, fromlist=[name]), name) if name else import_module(module)
-        except ImportError, AttributeError:
-            return None
+    try:
+        return getattr(__import__(module, fromlist=[name]), name) if name else import_module(module)
+    except ImportError, AttributeError:
+        return None
 
 
 def public_places():
     """The names that public modules export, and those that the examples import."""
     places = {place for place in ALSO_PUBLIC if ":" in place}
-    for module in filter(None, map(find, PUBLIC | (ALSO_PUBLIC - places))):
+    for module in map(import_module, PUBLIC | (ALSO_PUBLIC - places)):
         own = [name for name, value in vars(module).items() if getattr(value, "__module__", "") == module.__name__]
         places |= {f"{module.__name__}:{name}" for name in getattr(module, "__all__", own) if name[0] != "_"}
     for example in Path(matchengine.__file__).parents[2].glob("examples/*.py"):
@@ -169,9 +166,7 @@ def grpc_names():
 
 def routes():
     """Those of the web gateway, and the methods of its WebSockets for requests."""
-    if make_application := find("matchengine.web.application:make_application"):
-        for route in make_application(mock.Mock()).routes:
-            yield route.path, sorted(getattr(route, "methods", None) or ["WebSocket"])
-        yield "/ws-api/v3", [each.name for each in find("matchengine.web.operations:OPERATIONS") if each.name]
-    if operations := find("matchengine.gateways.web.futures.operations:FUTURES_OPERATIONS"):
-        yield "/ws-fapi/v1", [each.name for each in operations if each.name]
+    for route in make_application(mock.Mock()).routes:
+        yield route.path, sorted(getattr(route, "methods", None) or ["WebSocket"])
+    yield "/ws-api/v3", [each.name for each in OPERATIONS if each.name]
+    yield "/ws-fapi/v1", [each.name for each in FUTURES_OPERATIONS if each.name]

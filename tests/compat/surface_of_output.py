@@ -1,7 +1,4 @@
-"""What a running program prints: exit codes, keys of JSON and of settings, and metrics, as things and their facts.
-
-A release is not asked what it has no command for.
-"""
+"""What a running program prints: exit codes, keys of JSON and of settings, and metrics, as things and their facts."""
 
 import json
 import re
@@ -10,9 +7,11 @@ import tomllib
 
 import msgspec
 from exchange_under_test import get, lines_of, must
-from surface_of_code import commands, find
+from surface_of_code import commands
 
+from matchengine.bot_testing.drill.report import DrillReport
 from matchengine.cluster.processes import free_addresses
+from matchengine.tools.chaos.report import ChaosReport
 
 #: Each gets ``--json``, and the address of the node.
 CALLS = """
@@ -277,30 +276,26 @@ def keys(value, path=""):
 
 
 def flags_of(line):
-    """The flags of the command that a line calls; None if there is no such command."""
+    """The flags of the command that a line calls."""
     words = f"matchengine {line} "
-    found = [fact for command, facts in COMMANDS if words.startswith(f"{command} ") for fact in facts]
-    needed = [word for word in line.split() if word.startswith("--")]
-    return found if found and set(needed) <= set(found) else None
+    return [fact for command, facts in COMMANDS if words.startswith(f"{command} ") for fact in facts]
 
 
 COMMANDS = list(commands())
 
 
 def printed(exchange, lines):
-    for line in lines:
-        if flags := flags_of(line):
-            more = " --json" * ("--json" in flags) + " --addresses @" * ("--addresses" in flags)
-            done = exchange.run(line + more)
-            yield line, [f"exit {done.code}", *(keys(lines_of(done)) if "--json" in flags and done.out else ())]
-            if "--csv" in flags and (table := exchange.call(f"{line} --csv").out):
-                yield line, [f"column {name}" for name in table.splitlines()[0].split(",")]
+    for line in filter(None, lines):
+        flags = flags_of(line)
+        more = " --json" * ("--json" in flags) + " --addresses @" * ("--addresses" in flags)
+        done = exchange.run(line + more)
+        yield line, [f"exit {done.code}", *(keys(lines_of(done)) if "--json" in flags and done.out else ())]
+        if "--csv" in flags and (table := exchange.call(f"{line} --csv").out):
+            yield line, [f"column {name}" for name in table.splitlines()[0].split(",")]
 
 
 def start(exchange):
-    observed = f"--metrics {exchange.metrics} --order-entry {exchange.order_entry} --log json" * bool(
-        flags_of("node --log")
-    )
+    observed = f"--metrics {exchange.metrics} --order-entry {exchange.order_entry} --log json"
     exchange.start_node(f"--id a --data-dir a --bootstrap {observed}")
 
 
@@ -308,23 +303,20 @@ def answers(exchange):
     """Of the commands that end at once, of the metrics port and of the web gateway."""
     start(exchange)
     yield from printed(exchange, (CALLS + OTHERS).split("\n"))
-    if flags_of("node --config"):
-        settings = tomllib.loads(exchange.run("node --id a --data-dir a --print-config").out)
-        yield "settings", list(settings)
-        yield "log", list(json.loads((exchange.directory / "log").read_text().splitlines()[0]))
-    if flags_of("web"):
-        (key,) = lines_of(exchange.run("access key 2 --json"))
-        exchange.start_web()
-        public = [f"GET {path} symbol=ACME" for path in (*PUBLIC_REQUESTS.split(), "ticker/bookTicker")]
-        for line in (*public, *SIGNED_REQUESTS.strip().splitlines()):
-            status, body = exchange.request(line, None if line in public else key)
-            yield line, [f"status {status}", *keys(body)]
-        yield from printed(exchange, ["session list"])  # with that of the gateway
-    if flags_of("node --metrics"):
-        # Some have labels for each follower.
-        follower = exchange.start(f"node --id b --data-dir b --address {exchange.follower}")
-        exchange.until(lambda: exchange.call(f"member add b {exchange.follower}").code == 0, follower)
-        yield from metrics(get(exchange.metrics, "/metrics")[1])
+    settings = tomllib.loads(exchange.run("node --id a --data-dir a --print-config").out)
+    yield "settings", list(settings)
+    yield "log", list(json.loads((exchange.directory / "log").read_text().splitlines()[0]))
+    (key,) = lines_of(exchange.run("access key 2 --json"))
+    exchange.start_web()
+    public = [f"GET {path} symbol=ACME" for path in (*PUBLIC_REQUESTS.split(), "ticker/bookTicker")]
+    for line in (*public, *SIGNED_REQUESTS.strip().splitlines()):
+        status, body = exchange.request(line, None if line in public else key)
+        yield line, [f"status {status}", *keys(body)]
+    yield from printed(exchange, ["session list"])  # with that of the gateway
+    # Some have labels for each follower.
+    follower = exchange.start(f"node --id b --data-dir b --address {exchange.follower}")
+    exchange.until(lambda: exchange.call(f"member add b {exchange.follower}").code == 0, follower)
+    yield from metrics(get(exchange.metrics, "/metrics")[1])
 
 
 def metrics(text):
@@ -348,13 +340,12 @@ def slow_answers(exchange):
         "replay day --format lobster --nodes 0",
     ]
     yield from printed(exchange, lines)
-    for line in filter(flags_of, ("watch ACME", "watch ACME --by-order", "trades ACME --after 0")):
+    for line in ("watch ACME", "watch ACME --by-order", "trades ACME --after 0"):
         process = exchange.start(f"{line} --json --addresses {exchange.address}", stdout=subprocess.PIPE)
         yield line, keys(json.loads(process.stdout.readline()))
-    if flags_of("trace"):
-        tracer = exchange.start(f"trace --count 1 --json --addresses {exchange.address}", stdout=subprocess.PIPE)
-        exchange.until(lambda: exchange.call("cancel 99") and tracer.poll() is not None, exchange.node)
-        yield "trace", keys(json.loads(tracer.stdout.readline()))
+    tracer = exchange.start(f"trace --count 1 --json --addresses {exchange.address}", stdout=subprocess.PIPE)
+    exchange.until(lambda: exchange.call("cancel 99") and tracer.poll() is not None, exchange.node)
+    yield "trace", keys(json.loads(tracer.stdout.readline()))
     yield from printed(exchange, ["market SIM --seconds 1"])
     exchange.node.terminate()
     exchange.node.wait()
@@ -363,27 +354,22 @@ def slow_answers(exchange):
         # Only the outer keys: what is counted depends on the seed.
         yield line, list(json.loads(exchange.start(f"{line} --json", stdout=subprocess.PIPE).stdout.read()))
     # A run takes namespaces, and a minute.
-    report = find("matchengine.chaos.report:ChaosReport") or find("matchengine.chaos.report:Report")
-    yield "chaos", fields(msgspec.inspect.type_info(report))
+    yield "chaos", fields(msgspec.inspect.type_info(ChaosReport))
 
 
 def venue_answers(exchange):
     """Of ``up``, and of the commands and routes for money, calendars and the journal."""
-    if not flags_of("up"):
-        return
     (exchange.directory / "money.toml").write_text(VENUE)
     (exchange.directory / "limits.csv").write_text("account,max_orders\n5,10\n")
     ready = exchange.up("money.toml")
     yield "up", keys(ready)
     yield from printed(exchange, VENUE_CALLS.split("\n"))
     yield from requested(exchange, ready, VENUE_REQUESTS)
-    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.bot_testing.drill.report:DrillReport")))
+    yield "drill", fields(msgspec.inspect.type_info(DrillReport))
 
 
 def control_answers(exchange):
     """Of a strict test venue, of its controls, and of the metrics of an archive and of both gateways beside it."""
-    if not flags_of("test now"):
-        return
     (exchange.directory / "venue.toml").write_text(TEST_VENUE)
     ready = exchange.up("venue.toml")
     archive = exchange.start(f"archive --dir archive --probes {exchange.metrics} --addresses {exchange.address}")

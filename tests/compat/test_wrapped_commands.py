@@ -1,24 +1,18 @@
-"""No supported release executes a command of today's client without one of its fields.
+"""The previous release never executes a command of today's client without one of its fields.
 
 Protobuf drops unknown fields in silence, but a node rejects an unknown kind of command.  So the client sends a new
-field inside a wrapper that is just as new.  The pins say which fields each release knows.
+field inside a wrapper that is just as new.  The pin says which fields that release knows.
 """
 
 from itertools import combinations
 
 import pytest
-from release_pins import PINS, pinned
+from release_pins import pinned
 
-from git_history import RELEASES, releases_since
-from matchengine.replication.client.nodes.version_window import OLDEST_RELEASE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_wire import typed_request
 
-PINNED = [release for release in releases_since(OLDEST_RELEASE) if (PINS / f"{RELEASES[release]}.tsv").exists()]
 WRAPPERS = {field.name for field in pb.Command.DESCRIPTOR.fields if field.message_type is pb.Command.DESCRIPTOR}
-#: Futures came without a wrapper, and the releases since then would reject a new one.  Nodes that ignore the terms have
-#: no contracts; see docs/reference/older-versions.md.
-UNWRAPPED = {"Command.futures"}
 
 
 def with_one_field(kind):
@@ -43,9 +37,9 @@ def commands():
     return list(zip(given, typed_request(given).commands, strict=True))
 
 
-def fields_of(release):
+def released_fields():
     """Each field that the release knows, as ``Message.field``."""
-    names = pinned(PINS / f"{RELEASES[release]}.tsv", "grpc")
+    names = pinned("grpc")
     return {
         f"{name.removeprefix(f'{pb.__name__}.')}.{fact.partition('=')[0]}"
         for name, facts in names.items()
@@ -71,9 +65,8 @@ def is_executed(sent, known):
     return kind not in WRAPPERS or is_executed(getattr(sent, kind), known)
 
 
-@pytest.mark.parametrize("release", PINNED)
-def test_a_release_executes_a_command_exactly_if_it_knows_all_fields(commands, release):
-    known = fields_of(release)
+def test_the_previous_release_executes_a_command_exactly_if_it_knows_all_fields(commands):
+    known = released_fields()
     ignored, wrongly_rejected = set(), []
     for given, sent in commands:
         unknown = unknown_fields(given, known)
@@ -81,5 +74,5 @@ def test_a_release_executes_a_command_exactly_if_it_knows_all_fields(commands, r
             ignored |= unknown
         elif not unknown:
             wrongly_rejected.append(given)
-    assert ignored == UNWRAPPED - known, f"_safe_for_older_nodes needs a wrapper that {release} does not know"
+    assert not ignored, "typed_request must send these fields in a wrapper that the previous release does not know"
     assert wrongly_rejected == []
