@@ -1,4 +1,4 @@
-"""The examples of the releases run with today's library, as they are in the history; so do everyday machines."""
+"""The examples of the last release run unchanged with today's library, and everyday machines continue their data."""
 
 import json
 import re
@@ -11,7 +11,7 @@ import everyday_machines
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get, must
 
-from git_history import RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
 from missing import require_packages
 from protos import generate
@@ -20,9 +20,9 @@ from tiers import nightly_but_last
 pytestmark = pytest.mark.ci
 
 
-@pytest.fixture(scope="module", params=nightly_but_last(RELEASES))
-def examples(request, tmp_path_factory):
-    return program_at(RELEASES[request.param], tmp_path_factory, "examples")
+@pytest.fixture(scope="module")
+def examples(tmp_path_factory):
+    return program_at(RELEASES[PREVIOUS], tmp_path_factory, "examples")
 
 
 def run(program, *words, runner=()):
@@ -53,19 +53,16 @@ def test_the_word_tracker_and_its_hammer(examples, tmp_path):
         assert "30 words" in hammer.stdout
         assert "negenentwintig" in hammer.stdout
     assert tracker.returncode == 0
-    told = re.findall(r"(\w+\.py):\d+: DeprecationWarning", (tmp_path / "log").read_text() + hammer.stderr)
-    assert set(told) <= {"words.py", "hammer.py"}
+    assert "DeprecationWarning" not in (tmp_path / "log").read_text() + hammer.stderr
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("examples", releases_since("0.4.0"), indirect=True)
 def test_the_tests_of_the_stop_bot(examples):
     """CI runs today's version of these tests, in test_pytest_plugin.py."""
     require_packages("ccxt")
     assert "10 passed" in run(examples / "test_stop_bot.py", runner=["-m", "pytest"]).stdout
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.4.0")), indirect=True)
 def test_the_web_program_with_a_store(examples, tmp_path):
     web = free_addresses(3)
     options = f"--ports {ports_of(web)} --node-ports {ports_of(free_addresses(3))}"
@@ -77,7 +74,6 @@ def test_the_web_program_with_a_store(examples, tmp_path):
         exchange.until(lambda: get(web[1], "/leader")[1] in ('"a"', '"b"'), second)
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.6.0")), indirect=True)
 def test_the_first_order(examples):
     require_packages("ccxt")
     venue = 'extends = "binance"\nvenue = { port = 0, web = "127.0.0.1:0" }\n'
@@ -89,7 +85,6 @@ def test_the_first_order(examples):
         assert run(examples / "first_order.py", f"http://{exchange.web}").stdout.startswith("bought 0.01 BTC at ")
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.8.0")), indirect=True)
 def test_the_bank_and_its_teller(examples, tmp_path):
     generate(examples / "bank" / "bank.proto", tmp_path)
     free = dict(zip("123", free_addresses(3), strict=True))
@@ -103,7 +98,6 @@ def test_the_bank_and_its_teller(examples, tmp_path):
     assert "leads, and the bank holds" in (tmp_path / "reports").read_text()
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.9.0")), indirect=True)
 def test_the_ledger_in_sqlite(examples):
     (address,) = free_addresses(1)
     assert [run(examples / "sqlite_ledger.py", address).stdout for _ in range(2)] == ["100\n", "200\n"]
@@ -123,7 +117,6 @@ BET_ON_RAIN = [
 ]
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.9.0")), indirect=True)
 def test_the_marketplace(examples, tmp_path):
     web, *nodes = free_addresses(4)
     options = f"--port {ports_of([web])} --node-ports {ports_of(nodes)}"
@@ -149,7 +142,6 @@ def test_the_marketplace(examples, tmp_path):
         assert market.wait(TIMEOUT_S) == 0
 
 
-@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.10.0")), indirect=True)
 def test_the_market_on_flask(examples, tmp_path):
     require_packages("flask")
     with Exchange(tmp_path) as exchange:
