@@ -5,6 +5,7 @@ The venue stops inside a candle.  The path there is random, so the questions are
 
 import stored_venue
 from exchange_under_test import Exchange, must
+from stored_answers import END_OF_READING
 from surface_of_backtests import FIRST_CANDLE_S, write_candles
 
 VENUE = """\
@@ -51,6 +52,7 @@ def write(folder):
 def directory_of_up(exchange):
     """The files play on from their bookmarks, through the funding time."""
     stored_venue.start(exchange, "candles")
+    yield END_OF_READING, exchange
     advance(exchange, 160)
     query = f"symbol=BTCUSDT&startTime={FIRST_CANDLE_S * 1000}&limit=6"
     for route in ("klines", "markPriceKlines"):

@@ -4,6 +4,7 @@ import csv
 
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
+from stored_answers import END_OF_READING
 
 #: Its clock stands still, so no funding depends on the day.
 VENUE = """\
@@ -74,12 +75,18 @@ def write(folder):
         must(exchange.call("backup fees.backup --journal"))
 
 
+def printed(exchange, lines, prefix=""):
+    for line in lines:
+        yield prefix + line, lines_of(must(exchange.call(f"{line} --json")))
+
+
 def state(exchange, data_dir):
     """The changes of rates, answers before and after more trades, and the audit of all fees."""
     yield "past: actions", [*csv.DictReader(must(exchange.call("actions --csv")).out.splitlines())]
-    for prefix, lines in (("", QUESTIONS), ("", TRADES), ("then ", QUESTIONS)):
-        for line in lines:
-            yield prefix + line, lines_of(must(exchange.call(f"{line} --json")))
+    yield from printed(exchange, QUESTIONS)
+    yield END_OF_READING, exchange
+    yield from printed(exchange, TRADES)
+    yield from printed(exchange, QUESTIONS, "then ")
     stored_venue.stop_and_audit(exchange, data_dir)
 
 

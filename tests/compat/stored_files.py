@@ -9,10 +9,7 @@ and no question is about its orders.
 import asyncio
 import json
 import sys
-import tarfile
-import tempfile
 import tomllib
-from pathlib import Path
 
 import stored_candles
 import stored_fees
@@ -23,15 +20,13 @@ import stored_recovery
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
+from stored_answers import END_OF_READING, record
 
 from matchengine import ExchangeClient
 from matchengine.v1 import exchange_pb2 as pb
 
-STORED = Path(__file__).with_name("stored")
 ENGINES = ("matchengine", "hashicorp")
 SYMBOLS = ("ACME", "SHARED", "CALL", "STEPS")
-#: They tell when something happened, or in which entry of the log.  Only answers about the past keep them.
-OF_THE_MOMENT = {"exchange_time", "index", "time", "known_since"}
 
 IN_THE_SNAPSHOT = """
 instrument add ACME --tick 0.01 --lot 1
@@ -132,7 +127,6 @@ metrics = "127.0.0.1:9101"
 connections = 100
 client_orders = 101
 feed_memory = 102
-feed_batches = 103
 client_calls = 104
 client_open_calls = 105
 client_memory = 106
@@ -141,7 +135,6 @@ client_subscriptions = 108
 subscriptions = 109
 request_memory = 110
 memory = 1111
-quiet_share = 12
 trailing_entries = 113
 until_eof = true
 log = "json"
@@ -209,6 +202,7 @@ def state(exchange):
         rules = must(exchange.call(f"instrument status {symbol} --json")).last["rules"]
         yield f"rules of {symbol}", {name: rules[name] for name in rules if (symbol, name) != ("TIMED", "phase")}
     yield from ((line, lines_of(must(exchange.call(f"{line} --json")))) for line in QUESTIONS)
+    yield END_OF_READING, exchange
     yield from ((line, lines_of(exchange.call(line + " --json" * line.startswith("submit")))) for line in TRADES)
     yield from ((f"then {line}", lines_of(must(exchange.call(f"{line} --json")))) for line in QUESTIONS[3:])
 
@@ -224,15 +218,24 @@ def backup(exchange):
     yield from state(exchange)
 
 
+def archived_rows(exchange, name):
+    table = parquet.read_table(exchange.directory / "archive" / name)
+    # Times differ from run to run, and their nanoseconds cannot be read without pandas.
+    return table.drop_columns([each.name for each in table.schema if "timestamp" in str(each.type)]).to_pylist()
+
+
 def archive(exchange):
     """Its rows, after the command has gone on where the files end."""
+    names = ("trades/ACME", "trades/STEPS", "books/ACME", "reports/2")
+    stored = {name: archived_rows(exchange, name) for name in names}
     exchange.start_node("--id a --data-dir matchengine")
+    yield END_OF_READING, exchange
     must(exchange.call("submit ACME buy 3 100.60 --id 40 --account 2"))
     must(exchange.call("archive ACME STEPS --dir archive --books --account 2 --once"))
-    for name in ("trades/ACME", "trades/STEPS", "books/ACME", "reports/2"):
-        table = parquet.read_table(exchange.directory / "archive" / name)
-        # Times differ from run to run, and their nanoseconds cannot be read without pandas.
-        rows = table.drop_columns([each.name for each in table.schema if "timestamp" in str(each.type)]).to_pylist()
+    for name, stored_rows in stored.items():
+        rows = archived_rows(exchange, name)
+        for stored_row, row in zip(stored_rows, rows[: len(stored_rows)], strict=True):
+            assert stored_row.items() <= row.items()
         yield name, json.loads(json.dumps(rows, default=str))
 
 
@@ -270,47 +273,5 @@ KINDS = {
 }
 
 
-def timeless(value):
-    if isinstance(value, dict):
-        return {key: timeless(each) for key, each in value.items() if key not in OF_THE_MOMENT}
-    return [timeless(each) for each in value] if isinstance(value, list) else value
-
-
-def unpack(file, folder):
-    with tarfile.open(file) as packed:
-        packed.extractall(folder, filter="tar")
-
-
-def answers(kind, folder):
-    """What this program says about the files in ``folder``, which it changes."""
-    with Exchange(folder) as exchange:
-        return {name: each if name.startswith("past: ") else timeless(each) for name, each in KINDS[kind](exchange)}
-
-
-def pack(folder, file):
-    """A tar file keeps the modes, which git does not."""
-
-    def without_owner(member):
-        member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
-        return member
-
-    with tarfile.open(file, "w:xz") as packed:
-        for path in sorted(folder.iterdir()):
-            packed.add(path, path.name, filter=without_owner)
-
-
-def main(release):
-    file, found = STORED / f"{release}.tar.xz", {}
-    with tempfile.TemporaryDirectory() as folder:
-        write(Path(folder))
-        pack(Path(folder), file)
-        for kind in KINDS:
-            with tempfile.TemporaryDirectory() as copy:
-                unpack(file, copy)
-                found[kind] = answers(kind, Path(copy))
-        (Path(folder) / "answers.json").write_text(json.dumps(found, indent=1))
-        pack(Path(folder), file)
-
-
 if __name__ == "__main__":
-    main(sys.argv[1])
+    record(sys.argv[1], write, KINDS)

@@ -8,6 +8,7 @@ import csv
 
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
+from stored_answers import END_OF_READING
 from surface_of_futures import FUTURES_VENUE
 
 from matchengine.sync import ExchangeClient
@@ -102,6 +103,7 @@ def directory_of_up(outer):
         table = must(exchange.call(f"futures history --account {account} --csv")).out
         yield f"past: account {account}", [*csv.DictReader(table.splitlines())]
     yield from state(exchange, "as stored")
+    yield END_OF_READING, exchange
     pass_a_funding_time(exchange)
     for mark in NEXT_MARKS:
         must(exchange.call(f"futures mark BTCUSDT-PERP {mark}"))

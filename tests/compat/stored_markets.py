@@ -1,6 +1,7 @@
 """What a release stores of markets that a program opens: listings with assets, groups of fundings, median prices."""
 
 from exchange_under_test import TIMEOUT_S, Exchange, lines_of, must
+from stored_answers import END_OF_READING
 from stored_venue import stop_and_audit
 
 from matchengine import FundingError, fundings
@@ -51,6 +52,7 @@ def write(folder):
 def directory_with_markets(exchange):
     """Each repetition gets its first outcome, although the account could now pay for the refused groups."""
     exchange.start_node(NODE)
+    yield END_OF_READING, exchange
     with (
         ExchangeClient(exchange.address, timeout_s=TIMEOUT_S) as client,
         ExchangeReader(exchange.address, timeout_s=TIMEOUT_S) as reader,

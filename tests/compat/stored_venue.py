@@ -16,6 +16,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from exchange_under_test import TIMEOUT_S, Exchange, lines_of, must
 from pyarrow import parquet
+from stored_answers import END_OF_READING
 from surface_of_output import TEST_VENUE, VENUE
 
 from fix_client import FixClient
@@ -212,16 +213,22 @@ def write_exports(exchange, topics):
 # --- asking ------------------------------------------------------------------------------------
 
 
+def outcomes(exchange, lines, prefix=""):
+    for line in lines:
+        done = exchange.call(f"{line} --json")
+        yield prefix + line, [done.code, lines_of(done)]
+
+
 def state(exchange, data_dir):
     """The journal with its times, answers before and after more commands, and the audit of all that."""
     for name in ("ALWAYS", "NEW_YORK"):
         yield f"calendar {name}", must(exchange.call(f"calendar show {name} --json")).last["definition"]
     for line in PAST:
         yield f"past: {line}", [*csv.DictReader(must(exchange.call(f"{line} --csv")).out.splitlines())]
-    for prefix, lines in (("", QUESTIONS), ("", NEXT), ("then ", QUESTIONS)):
-        for line in lines:
-            done = exchange.call(f"{line} --json")
-            yield prefix + line, [done.code, lines_of(done)]
+    yield from outcomes(exchange, QUESTIONS)
+    yield END_OF_READING, exchange
+    yield from outcomes(exchange, NEXT)
+    yield from outcomes(exchange, QUESTIONS, "then ")
     stop_and_audit(exchange, data_dir)
 
 
@@ -250,6 +257,7 @@ def directory_of_a_test_venue(exchange):
     for table in ("keys.csv", "operator-keys.csv"):
         yield table, (exchange.directory / "up-test-data" / table).read_text(encoding="utf-8")
     yield "clock", must(control(exchange, "now")).last["time"]
+    yield END_OF_READING, exchange
     for lots in (3, 4):
         fill_a_lot(exchange)
         yield f"balances after {lots} lots", lines_of(must(exchange.call("balances --json")))
@@ -262,6 +270,7 @@ def directory_of_an_extended_venue(exchange):
     keys = start(exchange, "extended")["keys"]
     yield "keys", keys
     yield "orders", lines_of(must(exchange.call("orders --once --json")))
+    yield END_OF_READING, exchange
     yield "status of a new order", bid_for_alice(exchange, keys, "new")
     for line in ("balances --all-accounts", "book SOLUSDT"):
         yield line, lines_of(must(exchange.call(f"{line} --json")))

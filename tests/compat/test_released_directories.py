@@ -1,4 +1,4 @@
-"""A release runs, and is stopped; today's program continues in its directory, at its level and then at the newest."""
+"""A release runs, and is stopped; today's program continues in its directory, and raises it to the newest level."""
 
 import re
 import subprocess
@@ -7,11 +7,10 @@ from decimal import Decimal
 
 import pytest
 from exchange_under_test import COMMAND, TIMEOUT_S, Exchange, lines_of, must
+from newest_level import wait_for_newest_level
 from tests.docs.page_blocks import ROOT
 
 from git_history import RELEASES, program_at, releases_since
-from matchengine.exchange.levels import NEWEST_LEVEL
-from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
 from missing import require_packages
 from tiers import nightly_but_last
 
@@ -30,10 +29,6 @@ def command_of(version, tmp_path_factory):
 def stop(process):
     process.terminate()
     assert process.wait(TIMEOUT_S) == 0
-
-
-def raise_level(exchange):
-    assert f"{NEWEST_LIBRARY_LEVEL}.{NEWEST_LEVEL}" in must(exchange.call("cluster upgrade")).out
 
 
 def write_crypto_example(release, directory):
@@ -66,14 +61,20 @@ def test_the_venue_of_a_release_serves_a_bot(version, tmp_path, tmp_path_factory
         stop(exchange.node)
 
         assert exchange.up("crypto.toml")["keys"] == keys
+        assert bitcoins_of_alice(exchange) == 1 + Decimal("0.00999")
         run_bot(exchange)
-        raise_level(exchange)
+        wait_for_newest_level(exchange)
         run_bot(exchange)
         stop(exchange.node)
 
         exchange.up("crypto.toml")
         # She began with 1 BTC, and each purchase cost a fee of 0.1 %.
         assert bitcoins_of_alice(exchange) == 1 + 3 * Decimal("0.00999")
+
+
+def offer(exchange):
+    (ask,) = must(exchange.call("book ACME --json")).last["asks"]
+    return ask["price"], ask["quantity"]
 
 
 @pytest.mark.nightly
@@ -88,11 +89,11 @@ def test_the_node_of_a_release_without_balances_keeps_its_orders(version, tmp_pa
         stop(exchange.node)
 
         exchange.start_node(options)
+        assert offer(exchange) == ("99.95", "10")
         must(exchange.call("submit ACME buy 1 99.95 --id 2"))
-        raise_level(exchange)
+        wait_for_newest_level(exchange)
         must(exchange.call("submit ACME buy 2 99.95 --id 3"))
         stop(exchange.node)
 
         exchange.start_node(options)
-        (offer,) = must(exchange.call("book ACME --json")).last["asks"]
-        assert (offer["price"], offer["quantity"]) == ("99.95", "7")
+        assert offer(exchange) == ("99.95", "7")

@@ -1,18 +1,35 @@
-"""What users have stored with a release opens, and gives the answers that the release gave."""
+"""What users have stored with any release opens, and gives the answers that the release gave.
 
-import json
+The cluster then reaches the newest level by itself.  New commands follow today's rules, and continue the stored state.
+"""
+
 import re
-import tarfile
 from decimal import Decimal
 
 import pytest
-from exchange_under_test import Exchange, lines_of, must
-from stored_files import STORED, answers, timeless, unpack
-from stored_venue import NEXT, PAST, QUESTIONS, start
+import stored_files
+import stored_format_1
+import stored_machines
+from exchange_under_test import Exchange
+from newest_level import wait_for_newest_level
+from stored_answers import END_OF_READING, answers, given_answers, unpack, without
 
-from git_history import RELEASES, releases_since
+from git_history import PREVIOUS, RELEASES
 
 pytestmark = pytest.mark.ci
+
+KINDS = stored_format_1.KINDS | stored_files.KINDS
+GIVEN = {version: given_answers(commit) for version, commit in RELEASES.items()}
+#: CI opens these of every release.  It opens the other kinds of the first release that has them, and of the newest.
+ALWAYS_IN_CI = {"data directory", "backup with a journal", "directory with futures", "settings", *stored_machines.KINDS}
+#: The stored settings have these keys.  They are accepted, and not printed.
+SETTINGS_WITHOUT_EFFECT = {"feed_batches", "quiet_share"}
+#: These releases round the fee of each fill.  Today's rules round an order's running total.
+WITH_FEES_BY_FILL = ("0.2.0", "0.3.0")
+#: A position's cash includes its fees, and so do the funds that the text of a rejection names.
+ABOUT_FEES = {"fee", "fees", "cash", "text"}
+#: In these releases, a pause of the cluster ends leases.  By today's rules it ends none, as in 0.6.0.
+WITH_LEASES_ENDING_IN_PAUSES = ("0.4.0", "0.5.0")
 
 
 def as_known_to(old, new):
@@ -26,46 +43,53 @@ def as_known_to(old, new):
     return new
 
 
-def stored_answers():
-    """CI opens the newest files."""
-    versions = releases_since("0.2.0")
-    for version in versions:
-        marks = [] if version == versions[-1] else [pytest.mark.nightly]
-        release = STORED / f"{RELEASES[version]}.tar.xz"
-        with tarfile.open(release) as packed:
-            file = next(member for member in packed if member.name == "answers.json")
-            for kind, given in json.load(packed.extractfile(file)).items():
-                yield pytest.param(release, kind, given, id=f"{RELEASES[version]}-{kind}", marks=marks)
+def is_in_ci(version, kind):
+    first, *_ = (each for each in GIVEN if kind in GIVEN[each])
+    # Kafka's broker takes longer to start than all the rest.
+    is_cheap = "Kafka" not in kind
+    return kind in ALWAYS_IN_CI or version == PREVIOUS or (version == first and is_cheap)
 
 
-@pytest.mark.parametrize(("release", "kind", "given"), [*stored_answers()])
-@pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # the stored settings name every option
-def test_stored_files_give_the_answers_of_their_release(release, kind, given, tmp_path, request):
+def cases():
+    for version, kinds in GIVEN.items():
+        for kind in kinds:
+            yield pytest.param(version, kind, marks=[] if is_in_ci(version, kind) else [pytest.mark.nightly])
+
+
+def expected_answers(version, kind):
+    if kind == "settings":
+        return without(SETTINGS_WITHOUT_EFFECT, GIVEN[version][kind])
+    if kind == "store with leases" and version in WITH_LEASES_ENDING_IN_PAUSES:
+        return GIVEN["0.6.0"][kind]
+    return GIVEN[version][kind]
+
+
+def read(told):
+    """The answers in ``told`` before any new command.  If commands follow, this waits for the newest level."""
+    found = {}
+    for name, value in told:
+        if name == END_OF_READING:
+            wait_for_newest_level(value)
+            break
+        found[name] = value
+    return found
+
+
+@pytest.mark.parametrize(("version", "kind"), [*cases()])
+@pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # see SETTINGS_WITHOUT_EFFECT
+def test_stored_files_give_the_answers_of_their_release(version, kind, tmp_path, request):
     if "hashicorp" in kind:
         request.getfixturevalue("go_programs")
-    unpack(release, tmp_path)
-    assert given
-    assert as_known_to(given, answers(kind, tmp_path)) == given
-
-
-@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
-@pytest.mark.nightly
-def test_the_newest_level_changes_no_answer_about_stored_money(engine, tmp_path, request):
-    if engine == "hashicorp":
-        request.getfixturevalue("go_programs")
-    unpack(STORED / "263a4f69.tar.xz", tmp_path)
+    expected = expected_answers(version, kind)
+    assert expected
+    unpack(RELEASES[version], tmp_path)
     with Exchange(tmp_path) as exchange:
-
-        def told():
-            return timeless([lines_of(must(exchange.call(f"{line} --json"))) for line in (*PAST, *QUESTIONS)])
-
-        start(exchange, engine)
-        before = told()
-        assert "it was 4.7" in must(exchange.call("cluster upgrade")).out
-        assert told() == before
-        # These trade with orders from before, and bust a trade from before.
-        assert [exchange.call(line).code for line in NEXT][-2:] == [0, 0]
-        must(exchange.run("raftadmin @ snapshot"))
-        exchange.node.terminate()
-        exchange.node.wait()
-        must(exchange.run(f"audit up-{engine}-data/node1"))
+        told = answers(KINDS[kind], exchange)
+        before = read(told)
+        expected_before = {name: each for name, each in expected.items() if name in before}
+        assert as_known_to(expected_before, before) == expected_before
+        assert SETTINGS_WITHOUT_EFFECT.isdisjoint(before)
+        after = dict(told)
+    changed = ABOUT_FEES if version in WITH_FEES_BY_FILL else ()
+    expected_after = without(changed, {name: each for name, each in expected.items() if name not in before})
+    assert as_known_to(expected_after, after) == expected_after

@@ -1,15 +1,20 @@
-"""The directory of a user's own machine, in which a release has described no classes, opens whole."""
+"""The directory of a user's own machine opens whole, even without a description of its classes, and keeps its level."""
 
+import asyncio
 import subprocess
 import sys
 
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S
+from stored_answers import unpack
+from stored_machines import Ledger, running
 
-from git_history import RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, program_at
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.replication.host.feature_levels import POLL_S
 
-pytestmark = pytest.mark.nightly
+pytestmark = pytest.mark.ci
 
 #: Adds a key, takes a snapshot if it is the first, adds the key again, and prints all keys.
 PROGRAM = """
@@ -51,3 +56,19 @@ def test_a_directory_of_a_release_opens_and_is_protected_from_then_on(release, t
     assert not (tmp_path / "data" / "classes.json").exists()
     assert run("b", "default") == "aabb"
     assert "Put.ttl is now required" in run("c", "required")
+
+
+class LedgerWithNewLevel(Ledger):
+    newest_level = 1
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("release", ["0.4.0", PREVIOUS])
+async def test_only_the_user_raises_the_level_of_a_stored_machine(release, tmp_path):
+    unpack(RELEASES[release], tmp_path)
+    async with running(tmp_path / "ledger-matchengine", LedgerWithNewLevel()) as (node, client):
+        await client.query(Ledger.contents)
+        await asyncio.sleep(2 * POLL_S)  # in which a leader raises all that it may
+        upgrade = await node.upgrade()
+    assert upgrade.before == Levels(NEWEST_LIBRARY_LEVEL, 0)
+    assert upgrade.after == Levels(NEWEST_LIBRARY_LEVEL, 1)
