@@ -20,7 +20,7 @@ for _ in range(2):
 WARMED = """
 import resource
 from concurrent.futures import ThreadPoolExecutor
-from matchengine.replication.replica.applier import warm_memory
+from matchengine.replication.replica.snapshotter import warm_memory
 from matchengine.util.system import keep_freed_memory
 
 def copy():

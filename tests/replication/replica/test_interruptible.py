@@ -11,7 +11,7 @@ from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, Levels
 from matchengine.replication.raft.log import APPLY_BYTES, APPLY_ENTRIES
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, SnapshotMeta
-from matchengine.replication.replica import applier
+from matchengine.replication.replica import applier, snapshotter
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replication.sessions import (
@@ -306,7 +306,7 @@ def test_a_snapshot_that_is_asked_for_half_way_holds_the_whole_command():
     room = Room()
     room.put(1, b"a", b"3x", b"b")
     taken = Result()
-    room.room.take_snapshot(taken)
+    room.room.snapshotter.take(taken)
     assert not room.work
     room.turn()
     room.turn()
@@ -331,7 +331,7 @@ def test_a_snapshot_that_is_due_is_reported_once_until_it_is_taken():
     for index in range(1, 5):
         room.put(index, b"x")
     assert due == [2] and not room.work
-    room.room.capture(Result())
+    room.room.snapshotter.capture(Result())
     room.works()
     for index in range(5, 8):
         room.put(index, b"x")
@@ -347,7 +347,7 @@ class LargeStepper(Stepper):
 
 def test_entries_are_applied_while_the_memory_for_a_large_snapshot_is_made_ready(monkeypatch):
     warmed = []
-    monkeypatch.setattr(applier, "warm_memory", warmed.append)
+    monkeypatch.setattr(snapshotter, "warm_memory", warmed.append)
     monkeypatch.setitem(globals(), "Stepper", LargeStepper)
     room = Room(entries=2)
     for first in (1, 5):
@@ -362,7 +362,7 @@ def test_a_large_snapshot_is_taken_at_the_index_that_the_owner_has_chosen(monkey
     monkeypatch.setitem(globals(), "Stepper", LargeStepper)
     room = Room(on_due=lambda: None)
     room.put(1, b"x")
-    room.room.capture(Result())
+    room.room.snapshotter.capture(Result())
     room.put(2, b"y")
     room.works()
     assert [m.index for m in room.taken] == [1]
@@ -372,7 +372,7 @@ def test_a_snapshot_is_not_written_behind_a_stop():
     room = Room()
     room.put(1, b"x")
     taken = Result()
-    room.room.take_snapshot(taken)
+    room.room.snapshotter.take(taken)
     room.room.stop(StoppedError("enough"))
     room.works()
     assert isinstance(taken.error, StoppedError)

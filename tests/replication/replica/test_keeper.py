@@ -44,7 +44,7 @@ def kept_room(monkeypatch):
 def test_entries_do_not_wait_for_the_files_but_a_snapshot_does(monkeypatch):
     room, keeper = kept_room(monkeypatch)
     room.put(1, b"")
-    room.room.take_snapshot(lambda _: None)
+    room.room.snapshotter.take(lambda _: None)
     work, done = room.work.pop()
     done(work())
     room.put(2, b"")
@@ -61,7 +61,7 @@ def test_a_failed_write_stops_the_node_and_leaves_no_snapshot(monkeypatch):
     room.put(1, b"")
     room.works()
     keeper.error = StorageError("no space left")
-    room.room.take_snapshot(lambda _: None)
+    room.room.snapshotter.take(lambda _: None)
     room.works()
     assert room.errors == [keeper.error] and room.snapshots.newest() is None
     room.put(2, b"")
@@ -74,7 +74,7 @@ def test_entries_and_snapshots_wait_for_a_keeper_that_is_overfull(monkeypatch):
     room.put(1, b"")
     keeper.is_overfull = True
     room.put(2, b"")
-    room.room.take_snapshot(lambda _: None)
+    room.room.snapshotter.take(lambda _: None)
     assert room.room.applied == 1 and not room.asked and not room.work
     keeper.is_overfull = False
     room.works()
@@ -93,7 +93,7 @@ def test_the_keeper_is_not_called_within_an_entry(monkeypatch):
 def test_a_restore_names_its_index(monkeypatch):
     room, keeper = kept_room(monkeypatch)
     room.put(1, b"", b"")
-    room.room.take_snapshot(lambda _: None)
+    room.room.snapshotter.take(lambda _: None)
     room.works()
     room.room.restore(room.taken[0])
     room.works()

@@ -2,7 +2,7 @@
 
 from planting import LAGGING, LOSING, F, Planted, edited, like, nothing, replaced, steady, steady_short
 
-from matchengine.replication.replica.applier import freeze
+from matchengine.replication.replica.snapshotter import freeze
 from matchengine.testing.simulator.context import SmallSteps
 from matchengine.testing.simulator.timeline import MS
 from matchengine.venue.journal.block_files import JournalDirectory

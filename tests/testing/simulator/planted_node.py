@@ -30,6 +30,7 @@ from matchengine.replication.ingress.linearizable_read import BatchedReads
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.replica.applier import Applier
 from matchengine.replication.replica.replica import Replica
+from matchengine.replication.replica.snapshotter import Snapshotter
 from matchengine.replication.sessions import snapshot
 from matchengine.replication.sessions.bounded import BoundedTable
 from matchengine.replication.sessions.machine import SessionMachine
@@ -72,11 +73,11 @@ NODE = (
                     edited(Replica.machine_is_readable, {"self._applier.is_readable": "not self._applier.restoring"})),
             (F.SUCCESSION,), habits=steady),
     Planted("a snapshot has the half of a command", "", "state-machine safety",
-            several(edited(Applier._begin_snapshot, {"not self.is_readable": "self.restoring"}),
-                    edited(Applier._is_due, {"self.is_readable and ": ""})),
+            several(edited(Snapshotter._begin_snapshot, {"not self._applier.is_readable": "self._applier.restoring"}),
+                    edited(Snapshotter._is_due, {"self._applier.is_readable and ": ""})),
             (F.SUCCESSION,), habits=steady_short, seed=19),
     Planted("entries are applied while a snapshot is captured", "", "state-machine safety",
-            edited(Applier._stands_still, {"self.restoring or self._capturing or": "self.restoring or"}),
+            edited(Applier._stands_still, {" or self.snapshotter.is_capturing": ""}),
             (F.SUCCESSION,), habits=steady_short, seed=4),
     Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
             edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
@@ -91,8 +92,8 @@ NODE = (
                 "self._configuration_index = meta.configuration_index": "pass"}),
             (F.AMBUSH, F.MEMBERSHIP, F.PARTITION, F.SNAPSHOT), habits=hasty_short, seed=4),
     Planted("a snapshot that is asked for during a restore is not answered", "", "progress",
-            edited(Applier._start_restore, {
-                "self._answer_asked(meta)": "pass", "self._snapshot_if_due()": "pass"}),
+            several(edited(Snapshotter.restored, {"self._answer_asked(meta)": "pass"}),
+                    edited(Applier._start_restore, {"self.snapshotter.take_if_due()": "pass"})),
             (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=65,
             seeds=100, saying="owes an operator a snapshot"),
     # --- files ---

@@ -14,7 +14,7 @@ from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.backends.stored_classes import confirm_classes, require_fitting_classes
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Configuration, HardState, Server, SnapshotMeta
-from matchengine.replication.replica.applier import write_snapshot
+from matchengine.replication.replica.snapshotter import write_snapshot
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import (
     STANDARD_STREAM,

@@ -11,7 +11,7 @@ from matchengine.replication.contracts.keeper import keeper_of, run_now
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Configuration, EntryType, Index, Restored, SnapshotMeta, Term
-from matchengine.replication.replica.applier import freeze
+from matchengine.replication.replica.snapshotter import freeze
 from matchengine.replication.sessions import SessionMachine
 
 _BATCH: Final = 1024

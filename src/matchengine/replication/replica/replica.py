@@ -252,14 +252,14 @@ class Replica:
         if self._stopped is not None:
             done(Failure(StoppedError(str(self._stopped))))
         else:
-            self._applier.take_snapshot(done)
+            self._applier.snapshotter.take(done)
 
     def replace_snapshot(self, done: Done) -> None:
         """Like :meth:`snapshot`, but also if nothing was applied since the last one, whose file is lost."""
         if self._stopped is not None:
             done(Failure(StoppedError(str(self._stopped))))
         else:
-            self._applier.capture(done)
+            self._applier.snapshotter.capture(done)
 
     def examine[T](self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
@@ -286,7 +286,7 @@ class Replica:
     @property
     def snapshot_fault(self) -> str:
         """See :class:`matchengine.replication.contracts.backend.EngineStatus`."""
-        return self._applier.snapshot_fault
+        return self._applier.snapshotter.fault
 
     @property
     def has_only_steps_left(self) -> bool:
@@ -326,7 +326,7 @@ class Replica:
         if ready.apply:
             self._applier.apply(ready.apply)
         if ready.wants_snapshot:
-            self._applier.take_snapshot(self._wanted_snapshot_ended)
+            self._applier.snapshotter.take(self._wanted_snapshot_ended)
 
     def _wanted_snapshot_ended(self, outcome: Outcome | Failure) -> None:
         """Tell the core if the state cannot be stored.  After any other failure, the core may ask again."""

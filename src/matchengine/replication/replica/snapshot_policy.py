@@ -74,3 +74,39 @@ def stretched_policy(pause_s: float) -> SnapshotPolicy | None:
         return None
     entries = min(round(pause_s * _ENTRIES_PER_PAUSE_S), _MAX_ENTRIES)
     return SnapshotPolicy(entries, _MAX_GROWTH * DEFAULT_POLICY.bytes)
+
+
+class LogGrowth:
+    """Counts the ``entries`` and ``bytes`` that were applied since the last snapshot."""
+
+    def __init__(self, policy: SnapshotPolicy) -> None:
+        self._policy = policy
+        self._due_bytes = policy.bytes
+        self._head_start = policy.head_start
+        self.entries = 0
+        self.bytes = 0
+
+    def add(self, entries: int, size_bytes: int) -> None:
+        """Count a batch."""
+        self.entries += entries
+        self.bytes += size_bytes
+
+    def is_enough(self) -> bool:
+        """Whether the policy wants a snapshot."""
+        part = 1 - self._head_start
+        return self.entries >= self._policy.entries * part or self.bytes >= self._due_bytes * part
+
+    def captured(self) -> None:
+        """Count from 0, without a head start."""
+        self.entries = self.bytes = 0
+        self._head_start = 0.0
+
+    def written(self, snapshot_bytes: int) -> None:
+        """Adapt the threshold to the size of a new snapshot."""
+        self._due_bytes = self._policy.bytes_after(snapshot_bytes)
+
+    def restored(self, snapshot_bytes: int) -> None:
+        """Count from 0 after a snapshot of this size, with the head start."""
+        self.entries = self.bytes = 0
+        self._head_start = self._policy.head_start
+        self.written(snapshot_bytes)

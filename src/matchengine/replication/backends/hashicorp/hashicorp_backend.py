@@ -497,7 +497,7 @@ class HashicorpBackend:
                 self._snapshots.withdraw(number)
 
         self._snapshots.expect(number)
-        self._applier.capture(ended)
+        self._applier.snapshotter.capture(ended)
 
     def _captured(self) -> None:
         # Not from the writing thread, which may be busy: the Raft process hands over no entry until it gets this.
@@ -511,7 +511,7 @@ class HashicorpBackend:
 
     def _ask_for_snapshot(self) -> None:
         def taken(outcome: frames.BridgeOutcome | Failure) -> None:
-            is_explained = self._stopped is not None or bool(self._applier.snapshot_fault)
+            is_explained = self._stopped is not None or bool(self._applier.snapshotter.fault)
             if isinstance(outcome, Failure) and not is_explained:
                 logger.warning("the snapshot failed: %(error)s", {"error": outcome.error})
 
@@ -614,13 +614,13 @@ class HashicorpBackend:
 
     def snapshot(self, done: Done) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
-        if self._applier.reuse_snapshot(done):
+        if self._applier.snapshotter.reuse(done):
             return
 
         def ended(outcome: Outcome | Failure) -> None:
             # Raft knows only that the connection for the snapshot was closed.
             is_refused = isinstance(outcome, Failure) and type(outcome.error) is RefusedError
-            fault = self._applier.snapshot_fault
+            fault = self._applier.snapshotter.fault
             done(Failure(UnstorableStateError(fault)) if is_refused and fault else outcome)
 
         self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), ended)
@@ -657,7 +657,7 @@ class HashicorpBackend:
     def _status_of(self, report: StatusReport) -> EngineStatus:
         status = status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
         log_fault = self._loss_watch.fault or report.log_fault
-        return msgspec.structs.replace(status, snapshot_fault=self._applier.snapshot_fault, log_fault=log_fault)
+        return msgspec.structs.replace(status, snapshot_fault=self._applier.snapshotter.fault, log_fault=log_fault)
 
     def _status_after_stop(self) -> EngineStatus:
         last = self._last_status or self._status_of(
