@@ -17,8 +17,8 @@ from matchengine.venue.client.exchange import ExchangeClient
 async def test_a_raft_process_that_hangs_ends_the_node_and_what_is_in_flight(nodes, monkeypatch):
     node = await nodes.led()
     await node.propose(b"x")
-    os.kill(node.group.backend._process.pid, signal.SIGSTOP)
-    await asyncio.to_thread(os.waitid, os.P_PID, node.group.backend._process.pid, os.WSTOPPED | os.WNOWAIT)
+    os.kill(node.group.backend._link._process.pid, signal.SIGSTOP)
+    await asyncio.to_thread(os.waitid, os.P_PID, node.group.backend._link._process.pid, os.WSTOPPED | os.WNOWAIT)
     monkeypatch.setattr(pulse, "ROUND_S", 0.01)
     in_flight = [node.propose(b"y"), node.propose(b"z")]
     barrier = asyncio.ensure_future(node.barrier())

@@ -36,7 +36,7 @@ def kill_raft_when(monkeypatch, node, kind, *, before):
                 continue
             if not before:
                 yield found, body
-            killed.append(node.group.backend._process.pid)
+            killed.append(node.group.backend._link._process.pid)
             os.kill(killed[0], signal.SIGKILL)
             return
 
@@ -53,7 +53,7 @@ def hold_back_until_the_end(monkeypatch, node, kind):
             if found is not kind:
                 yield found, body
                 continue
-            process = node.group.backend._process
+            process = node.group.backend._link._process
             process.ended.add_done_callback(lambda _, body=body: node.group.backend._take(kind, body))
             killed.append(process.pid)
             os.kill(process.pid, signal.SIGKILL)
@@ -162,7 +162,7 @@ async def test_raft_dies_around_a_snapshot(nodes, monkeypatch, kind, before):
 async def test_raft_dies_in_the_middle_of_a_snapshot(nodes, monkeypatch, kind):
     node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
     with monkeypatch.context() as patch:
-        kill_raft_when_sent(patch, kind).append(node.group.backend._process.pid)
+        kill_raft_when_sent(patch, kind).append(node.group.backend._link._process.pid)
         asked = asyncio.ensure_future(node.snapshot())
         with pytest.raises(EngineError):
             await node.wait_stopped()
@@ -185,8 +185,8 @@ async def test_raft_dies_in_the_middle_of_a_restore(nodes):
     second = nodes.make(address=node.config.address, machine=Slow())
     nodes.running.append(second)
     started = asyncio.ensure_future(second.start())
-    await until(lambda: hasattr(second.group.backend, "_process"))
-    victim.append(second.group.backend._process.pid)
+    await until(lambda: hasattr(second.group.backend._link, "_process"))
+    victim.append(second.group.backend._link._process.pid)
     with pytest.raises(EngineError):
         await started
     await second.stop()
@@ -203,7 +203,7 @@ async def test_raft_dies_when_a_restore_is_done(nodes, monkeypatch):
         send = SnapshotConnection.send
 
         def dead_before_it_hears(self, kind, body=b""):
-            os.kill(second.group.backend._process.pid, signal.SIGKILL)
+            os.kill(second.group.backend._link._process.pid, signal.SIGKILL)
             assert self._connection.recv(1) == b""
             send(self, kind, body)
 
@@ -219,7 +219,7 @@ async def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(nodes):
     class Fatal(Journal):
         def restore(self, chunks):
             for _ in chunks:
-                os.kill(follower.group.backend._process.pid, signal.SIGKILL)
+                os.kill(follower.group.backend._link._process.pid, signal.SIGKILL)
 
     follower = None
     leader = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000), trailing_entries=0)
@@ -240,7 +240,8 @@ async def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(nodes):
 
 async def test_raft_dies_while_the_node_stops(nodes, monkeypatch):
     node = await filled(nodes, 5)
-    node.group.backend._send_request = lambda _request, _told: os.kill(node.group.backend._process.pid, signal.SIGKILL)
+    backend = node.group.backend
+    backend._requests.send = lambda _request, _told: os.kill(backend._link._process.pid, signal.SIGKILL)
     await node.stop()
     await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 

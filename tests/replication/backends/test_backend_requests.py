@@ -7,7 +7,7 @@ from backend_nodes import Journal, small
 
 from async_waiting import until
 from matchengine.errors import BusyError
-from matchengine.replication.backends.hashicorp import hashicorp_backend
+from matchengine.replication.backends.hashicorp import pending_requests
 
 pytestmark = [pytest.mark.ci, pytest.mark.parametrize("engine", ["hashicorp"])]
 
@@ -27,7 +27,7 @@ class Observed(Journal):
 async def test_a_due_snapshot_is_taken_although_the_limit_is_reached(nodes, monkeypatch):
     node = await nodes.led(machine=Observed(), snapshots=small(10))
     node.machine.snapshots = 0  # without the initial state
-    monkeypatch.setattr(hashicorp_backend, "_MAX_REQUESTS", 1)
+    monkeypatch.setattr(pending_requests, "_MAX_REQUESTS", 1)
     for _ in range(10):
         node.propose(b"x")
     # The answer to the first barrier comes after the commands, so it is pending when the snapshot is due.

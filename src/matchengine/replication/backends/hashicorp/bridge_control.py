@@ -1,11 +1,8 @@
-"""The bridge's sockets, its control connection, and the translation of the status that the Raft process reports."""
+"""The bridge's greeting, its control connection, and the translation of the status that the Raft process reports."""
 
 import asyncio
-import contextlib
-import os
 import socket
 from collections.abc import Callable
-from pathlib import Path
 from typing import Final, cast
 
 import msgspec
@@ -28,53 +25,8 @@ from matchengine.replication.backends.hashicorp.raft_process import BUILD_COMMAN
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.raft.types import Configuration, Index, Role
-from matchengine.util import system
 
 _HELLO_LIMIT: Final = 4096
-
-
-class SocketDirectory:
-    """A directory for the bridge's sockets, with access for this user only.
-
-    A socket path has at most 107 bytes, so sockets are bound through the directory's descriptor.
-    """
-
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        path.mkdir(mode=0o700, exist_ok=True)
-        path.chmod(0o700)
-        for name in ("bridge", "services"):
-            (path / name).unlink(missing_ok=True)
-        self._handle = system.open_file(path, os.O_RDONLY)
-
-    def renew(self) -> None:
-        """Create the directory again, if somebody has deleted it."""
-        self.path.mkdir(mode=0o700, exist_ok=True)
-        handle = system.open_file(self.path, os.O_RDONLY)
-        os.close(self._handle)
-        self._handle = handle
-
-    def socket_path(self, name: str) -> str:
-        """Where to bind ``name``."""
-        short = Path(f"/proc/self/fd/{self._handle}")  # of Linux
-        return f"{short if short.exists() else self.path.absolute()}/{name}"
-
-    def listen(self, name: str) -> socket.socket:
-        """A listening socket with mode 0600."""
-        listener = system.unix_socket()
-        listener.bind(self.socket_path(name))
-        (self.path / name).chmod(0o600)
-        listener.listen()
-        listener.setblocking(False)
-        return listener
-
-    def close(self) -> None:
-        """Remove the sockets and the directory."""
-        os.close(self._handle)
-        for name in ("bridge", "services"):
-            (self.path / name).unlink(missing_ok=True)
-        with contextlib.suppress(OSError):
-            self.path.rmdir()
 
 
 async def greet(connection: socket.socket, node_id: str) -> Hello:

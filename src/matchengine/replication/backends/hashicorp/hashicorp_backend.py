@@ -7,11 +7,11 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import grpc
 import msgspec
@@ -22,7 +22,6 @@ from matchengine.errors import (
     MatchEngineError,
     RefusedError,
     StoppedError,
-    StorageError,
     UnknownOutcomeError,
     UnstorableStateError,
 )
@@ -30,8 +29,6 @@ from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
 from matchengine.replication.backends.hashicorp.bridge_control import (
-    Control,
-    SocketDirectory,
     greet,
     role_of,
     status_of,
@@ -51,18 +48,16 @@ from matchengine.replication.backends.hashicorp.bridge_snapshots import (
     BrokenOffError,
     SnapshotConnection,
 )
+from matchengine.replication.backends.hashicorp.bridge_sockets import BridgeSockets
 from matchengine.replication.backends.hashicorp.directory import complete, raft_path
 from matchengine.replication.backends.hashicorp.own_files import OwnFiles
 from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
+from matchengine.replication.backends.hashicorp.pending_requests import BarrierReads, PendingRequests
 from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
+from matchengine.replication.backends.hashicorp.raft_link import RaftLink
 from matchengine.replication.backends.hashicorp.raft_process import (
-    ROUND_S,
-    TIMEOUT_ROUNDS,
-    Pulse,
-    RaftProcess,
     check_port,
     command_line,
-    how_it_ended,
 )
 from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.loss_watch import LossWatch
@@ -105,11 +100,6 @@ from matchengine.util.shielding import shield, shield_opening
 
 logger = logging.getLogger(__name__)
 
-
-_LAST_WORDS_S: Final = 5.0
-_ACCEPT_PAUSE_S: Final = 1.0
-#: Limit for pending requests, barriers included; the Raft process has room for as many.
-_MAX_REQUESTS: Final = 8 * 1024
 #: The errors for the codes of the Raft process; all other codes are RefusedErrors.
 _ERRORS: Final[Mapping[Code, type[MatchEngineError]]] = {
     Code.UNKNOWN: UnknownOutcomeError,
@@ -128,22 +118,19 @@ class HashicorpBackend:
         self._tls = tls
         self._machine = machine
         self._listener = listener
-        self._gate = BridgeGate(listener, self._send)
+        self._link = RaftLink(self.stop, lambda: self._stopped)
+        self._gate = BridgeGate(listener, self._link.send)
+        #: The Raft process knows proposals and requests by numbers of one series.
         self._numbers = count(1)
         self._proposals = PendingProposals()
-        self._requests: dict[int, Settle[frames.BridgeOutcome]] = {}
+        self._requests = PendingRequests(self._numbers, self._link.send, lambda: self._stopped)
+        self._reads = BarrierReads(self._requests, self._not_leader)
         self._is_awaiting = False
-        self._readers: list[Done] = []
-        self._barrier_in_flight = False
         self._soft_state = SoftState(Role.FOLLOWER, 0, "", "")
         self._terms_seen = 0
         self._last_status: EngineStatus | None = None
         self._next: Index = 1
         self._stopped: Exception | None = None
-        self._last_words = ""
-        self._hung_up = asyncio.Event()
-        self._control: Control | None = None
-        self._greetings: set[asyncio.Task[None]] = set()
         self._kept = contextlib.ExitStack()
         #: See :class:`matchengine.replication.contracts.backend.Backend`.
         self.has_founded = False
@@ -188,71 +175,37 @@ class HashicorpBackend:
 
     def _begin(self, binary: Path) -> None:
         """Start the Raft process; ``_kept`` gets everything that has to be released."""
-        self._open_sockets(self._data_dir.path / "run")
-        self._worker = WorkerThread(self._loop)
-        self._kept.callback(self._worker.close)
+        self._sockets = BridgeSockets(self._data_dir.path / "run", self._greet, lambda: self._stopped)
+        self._kept.callback(self._sockets.close)
+        worker = WorkerThread(self._loop)
+        self._kept.callback(worker.close)
         self._snapshots = BridgeSnapshots(self._loop)
         self._kept.callback(self._snapshots.close)
-        self._applier = self._make_applier()
+        self._applier = self._make_applier(worker)
         self._ready: asyncio.Future[None] = self._loop.create_future()
-        self._accepting = self._loop.create_task(self._accept())
-        self._kept.callback(self._accept_no_more)
+        directory = self._sockets.directory.path
         command = command_line(
             binary,
             self._config,
-            bridge=self._directory.path,
+            bridge=directory,
             data=raft_path(self._data_dir),
             applied=self.applied_terms.last,
         )
-        self._process = RaftProcess(command, self._data_dir.lock, self._loop)
-        self._pulse = Pulse(self._loop, self._silent)
-        self._process.ended.add_done_callback(lambda _: self._ended())
-        own_files = OwnFiles(self._data_dir, self._directory.path / "bridge", self._socket_lost)
+        self._link.start(command, self._data_dir.lock)
+        own_files = OwnFiles(self._data_dir, directory / "bridge", self._sockets.repair_soon)
         self._loss_watch = LossWatch(self._config.id, own_files)
         self._loss_watch.start()
 
-    def _open_sockets(self, path: Path) -> None:
-        try:
-            self._directory = SocketDirectory(path)
-            self._kept.callback(self._directory.close)
-            self._listener_socket = self._directory.listen("bridge")
-        except OSError as error:
-            raise StorageError(f"{path}: {error}; the node needs this directory for its sockets") from error
-        self._kept.callback(self._close_listener)
-
-    def _close_listener(self) -> None:
-        """Close the socket that listens by then: a repair may replace the first."""
-        self._listener_socket.close()
-
-    def _socket_lost(self) -> None:
-        """Called on the thread that repairs the files, at each attempt."""
-        with contextlib.suppress(RuntimeError):  # the loop is closed: the node has stopped
-            self._loop.call_soon_threadsafe(self._listen_again)
-
-    def _listen_again(self) -> None:
-        if self._stopped is not None:
-            return
-        try:
-            self._directory.renew()
-            listener = self._directory.listen("bridge")
-        except OSError:
-            return  # the watch reports the missing socket, and asks again
-        lost = self._listener_socket
-        self._accepting.add_done_callback(lambda _: lost.close())
-        self._accepting.cancel()
-        self._listener_socket = listener
-        self._accepting = self._loop.create_task(self._accept())
-
-    def _make_applier(self) -> Applier:
+    def _make_applier(self, worker: WorkerThread) -> Applier:
         return Applier(
             self._machine,
             None,
-            worker=self._worker,
+            worker=worker,
             snapshots=self._snapshots,
             policy=self._config.snapshots.staggered(self._config.id),
             on_applied=self._applied,
             on_snapshot=lambda _meta: None,
-            on_error=self._failed,
+            on_error=self._link.failed,
             on_more=self._go_on_soon,
             on_due=self._ask_for_snapshot,
             on_captured=self._captured,
@@ -294,7 +247,7 @@ class HashicorpBackend:
     @property
     def service_address(self) -> str:
         """A private socket: the Raft process listens at the node's address and forwards calls to the services."""
-        return f"unix:{self._directory.socket_path('services')}"
+        return f"unix:{self._sockets.directory.socket_path('services')}"
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Do nothing: peers connect to the Raft process."""
@@ -304,45 +257,25 @@ class HashicorpBackend:
         if self._stopped is not None:
             return
         self._stopped = error
-        self._pulse.stop()
-        self._start_failed(error)
-        self._fail_everything(error)
-        if self._control is not None:
-            self._send_request(BridgeRequest(BridgeOperation.SHUTDOWN), lambda _: None)
+        self._link.pulse.stop()
+        if not self._ready.done():
+            self._ready.set_exception(error)
+        stopped = StoppedError(str(error))
+        self._applier.stop(stopped)
+        self._snapshots.give_up()
+        self._proposals.give_up(UnknownOutcomeError(f"node stopped: {error}"))
+        self._requests.give_up(stopped)
+        self._requests.send(BridgeRequest(BridgeOperation.SHUTDOWN), lambda _: None)
         self._listener.stopped(error)
 
     async def close(self) -> None:
         """End the Raft process, then unlock the directory."""
         # First, because the last repair of the Raft process needs node.json.
         await self._loss_watch.close()
-        if self._control is not None:
-            self._control.close()
-        else:
-            self._process.kill()
-        await self._process.close()
+        await self._link.close()
         self._kept.close()
 
-    def _accept_no_more(self) -> None:
-        self._accepting.cancel()
-        for greeting in self._greetings:
-            greeting.cancel()
-
     # --- connections -----------------------------------------------------------------------
-
-    async def _accept(self) -> None:
-        while True:
-            try:
-                connection, _ = await self._loop.sock_accept(self._listener_socket)
-            except OSError as error:  # such as too many open files, some of which may be closed soon
-                logger.warning("the HashiCorp Raft process waits for a connection: %(error)s", {"error": error})
-                await asyncio.sleep(_ACCEPT_PAUSE_S)
-            else:
-                self._background(self._greet(connection))
-
-    def _background(self, work: Coroutine[Any, Any, None]) -> None:
-        task = self._loop.create_task(work)
-        self._greetings.add(task)
-        task.add_done_callback(self._greetings.discard)
 
     async def _greet(self, connection: socket.socket) -> None:
         connection.setblocking(False)
@@ -351,14 +284,11 @@ class HashicorpBackend:
             await self._welcome(hello, connection)
         except (EngineError, OSError) as error:
             connection.close()
-            if self._control is None:
-                self._hung_up.set()
-            self._failed(error)
+            self._link.refused(error)
 
     async def _welcome(self, hello: frames.Hello, connection: socket.socket) -> None:
-        if hello.purpose is Purpose.CONTROL and self._control is None:
-            self._control = control = Control(self._take, self._lost)
-            await self._loop.connect_accepted_socket(lambda: control, connection)
+        if hello.purpose is Purpose.CONTROL and not self._link.is_connected:
+            await self._link.connect(connection, self._take)
             return
         connection.setblocking(True)
         if hello.purpose is Purpose.SNAPSHOT:
@@ -368,52 +298,10 @@ class HashicorpBackend:
         else:
             raise EngineError("bridge: a second control connection")
 
-    def _lost(self, error: Exception | None) -> None:
-        """The control connection has ended, or an invalid frame came."""
-        self._control = None
-        self._hung_up.set()
-        if error is None or isinstance(error, OSError):
-            error = BrokenOffError("bridge: the HashiCorp Raft process has closed its connection")
-        self._failed(error)
-
-    def _failed(self, error: Exception) -> None:
-        """Stop; after a broken connection, first wait for the exit code and the last message, which tell the cause."""
-        if self._stopped is None and isinstance(error, BrokenOffError):
-            self._background(self._bury(error))
-        else:
-            self.stop(error)
-
-    def _ended(self) -> None:
-        self._failed(BrokenOffError("bridge: the HashiCorp Raft process has ended"))
-
-    async def _bury(self, error: BrokenOffError) -> None:
-        """Stop when the process has ended and its last message has arrived, or after a few seconds."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_LAST_WORDS_S):
-                await asyncio.shield(self._process.ended)
-                await self._hung_up.wait()
-        if self._process.ended.done():
-            said = f": {self._last_words}" if self._last_words else ""
-            how = how_it_ended(self._process.ended.result())
-            self.stop(EngineError(f"the HashiCorp Raft process (pid {self._process.pid}) {how}{said}"))
-        else:
-            self.stop(error)
-
-    def _silent(self) -> None:
-        """The Raft process hangs: kill it, so that pending calls end and another node can lead."""
-        pid = self._process.pid
-        silence_s = round(TIMEOUT_ROUNDS * ROUND_S)
-        self.stop(EngineError(f"the HashiCorp Raft process (pid {pid}) has sent nothing for {silence_s} s; killing it"))
-        self._process.kill()
-
-    def _start_failed(self, error: Exception) -> None:
-        if not self._ready.done():
-            self._ready.set_exception(error)
-
     # --- frames ----------------------------------------------------------------------------
 
     def _take(self, kind: FrameKind, body: bytes) -> None:
-        self._pulse.heard()
+        self._link.pulse.heard()
         if self._stopped is not None:
             if kind is FrameKind.FAILURE:
                 logger.error("the HashiCorp Raft process: %(error)s", {"error": body.decode(errors="replace")})
@@ -429,14 +317,14 @@ class HashicorpBackend:
         elif kind is FrameKind.RELEASE:
             self._snapshots.released(frames.decode_number(body))
         elif kind is FrameKind.PING:
-            self._send(frames.frame(FrameKind.PONG, body))
+            self._link.send(frames.frame(FrameKind.PONG, body))
         elif kind in GATE_FRAMES:
             self._gate.take(kind, body)
         elif kind is FrameKind.READY:
             self.has_founded = bool(self._config.founders) and body == b"\1"
             self._ready.set_result(None)
         elif kind is FrameKind.FAILURE:
-            self._last_words = body.decode(errors="replace")
+            self._link.last_words = body.decode(errors="replace")
         else:
             raise EngineError(f"bridge: unexpected frame of kind {kind.name}")
 
@@ -460,16 +348,16 @@ class HashicorpBackend:
         error = None if outcome.code is Code.OK else self._error_of(outcome)
         if outcome.id in self._proposals:
             self._proposals.settle(outcome.id, outcome.index, error)
-            return
-        asked = self._requests.pop(outcome.id, None)
-        if asked is None:
-            raise EngineError(f"bridge: outcome for unknown request {outcome.id}")
-        asked(outcome if error is None else Failure(error))
+        else:
+            self._requests.settle(outcome, error)
 
     def _error_of(self, outcome: frames.BridgeOutcome) -> MatchEngineError:
         if outcome.code is Code.NOT_LEADER:
-            return refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state)
+            return self._not_leader()
         return _ERRORS.get(outcome.code, RefusedError)(outcome.more.decode(errors="replace"))
+
+    def _not_leader(self) -> MatchEngineError:
+        return refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state)
 
     # --- the state machine -----------------------------------------------------------------
 
@@ -480,7 +368,7 @@ class HashicorpBackend:
         try:
             self._applier.go_on()
         except Exception as error:  # noqa: BLE001 - entries may be applied in part, so the node has to stop
-            self._failed(error)
+            self._link.failed(error)
 
     def _applied(self, entries: tuple[Entry, ...], results: Iterable[Answer], index: Index) -> None:
         self._proposals.keep(entries, results)
@@ -488,8 +376,8 @@ class HashicorpBackend:
             try:
                 self._snapshots.restored()
             except BrokenOffError as error:
-                self._failed(error)
-        self._send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
+                self._link.failed(error)
+        self._link.send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
 
     def _capture(self, number: int) -> None:
         def ended(outcome: Outcome | Failure) -> None:
@@ -501,7 +389,7 @@ class HashicorpBackend:
 
     def _captured(self) -> None:
         # Not from the writing thread, which may be busy: the Raft process hands over no entry until it gets this.
-        self._send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(self._snapshots.captured())))
+        self._link.send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(self._snapshots.captured())))
 
     def _restore(self, hello: frames.Hello, stream: SnapshotConnection) -> None:
         self._snapshots.give_up()  # the worker has to be free for the restore
@@ -516,7 +404,7 @@ class HashicorpBackend:
                 logger.warning("the snapshot failed: %(error)s", {"error": outcome.error})
 
         # Beyond the limit for pending requests: the applier asks only once for each snapshot that is due.
-        self._send_request(BridgeRequest(BridgeOperation.SNAPSHOT), taken)
+        self._requests.send(BridgeRequest(BridgeOperation.SNAPSHOT), taken)
 
     # --- proposals -------------------------------------------------------------------------
 
@@ -529,48 +417,26 @@ class HashicorpBackend:
             return
         number = next(self._numbers)
         self._proposals.begin(number, size, self._soft_state.term, done)
-        self._send(frames.encode_proposal(number, self._listener.now_ns(), data, extensions))
+        self._link.send(frames.encode_proposal(number, self._listener.now_ns(), data, extensions))
 
     def barrier(self, done: Done) -> None:
         """Append a barrier after all earlier proposals."""
-        self._ask_index(BridgeRequest(BridgeOperation.BARRIER), done, lasting=True)
+        self._requests.ask_index(BridgeRequest(BridgeOperation.BARRIER), done, lasting=True)
 
     def change_membership(self, change: ChangeMembership, done: Done) -> None:
         """Change one server; done when this node has applied the change."""
         request = BridgeRequest(
             BridgeOperation.CHANGE, change.kind.name, change.server_id, change.address, change.prev_index
         )
-        self._ask_index(request, done, lasting=True)
+        self._requests.ask_index(request, done, lasting=True)
 
     def transfer_leadership(self, target: ServerId | None, done: Done) -> None:
         """Hand leadership over."""
-        self._ask_index(BridgeRequest(BridgeOperation.TRANSFER, server=target or ""), done, lasting=True)
+        self._requests.ask_index(BridgeRequest(BridgeOperation.TRANSFER, server=target or ""), done, lasting=True)
 
     def read_index(self, done: Done) -> None:
-        """Confirm the leadership with a barrier, because HashiCorp's VerifyLeader also counts non-voters.
-
-        The reads of one turn of the event loop share a barrier, and so do all that arrive during the one before.
-        """
-        self._readers.append(done)
-        if not self._barrier_in_flight:
-            self._barrier_in_flight = True
-            self._loop.call_soon(self._begin_barrier)
-
-    def _begin_barrier(self) -> None:
-        readers, self._readers = self._readers, []
-        self._barrier_in_flight = True
-
-        def passed(outcome: Outcome | Failure) -> None:
-            self._barrier_in_flight = False
-            if isinstance(outcome, Failure) and isinstance(outcome.error, UnknownOutcomeError):
-                # Whether the barrier takes effect is open, but the reads have none.
-                outcome = Failure(refusal_error(RefusalReason.NOT_LEADER, leader=self._soft_state))
-            if self._readers:
-                self._begin_barrier()
-            for done in readers:
-                done(outcome)
-
-        self._ask_index(BridgeRequest(BridgeOperation.BARRIER), passed)
+        """Confirm the leadership with a barrier; see :class:`BarrierReads`."""
+        self._reads.add(done)
 
     def wait_applied(self, index: Index, done: Done) -> None:
         """Done once the state machine has passed ``index``."""
@@ -592,7 +458,7 @@ class HashicorpBackend:
                 self._await_index(furthest)
 
         self._is_awaiting = True
-        self._send_request(BridgeRequest(BridgeOperation.AWAIT, index=index), reached)
+        self._requests.send(BridgeRequest(BridgeOperation.AWAIT, index=index), reached)
 
     def wait_beyond(self, index: Index, done: Done) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
@@ -610,7 +476,7 @@ class HashicorpBackend:
             else:
                 self._applier.examine(query, done)
 
-        self._ask(BridgeRequest(BridgeOperation.AWAIT), settled)
+        self._requests.ask(BridgeRequest(BridgeOperation.AWAIT), settled)
 
     def snapshot(self, done: Done) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
@@ -623,7 +489,7 @@ class HashicorpBackend:
             fault = self._applier.snapshotter.fault
             done(Failure(UnstorableStateError(fault)) if is_refused and fault else outcome)
 
-        self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), ended)
+        self._requests.ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), ended)
 
     # --- status ----------------------------------------------------------------------------
 
@@ -652,7 +518,7 @@ class HashicorpBackend:
             else:
                 done(outcome if self._stopped is None else self._status_after_stop())
 
-        self._ask(BridgeRequest(BridgeOperation.STATUS), on_outcome)
+        self._requests.ask(BridgeRequest(BridgeOperation.STATUS), on_outcome)
 
     def _status_of(self, report: StatusReport) -> EngineStatus:
         status = status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
@@ -664,45 +530,3 @@ class HashicorpBackend:
             StatusReport("Follower", self._soft_state.term, "", "", 0, 0, 0, 0, 0, 0, None, 0, 0.0, None)
         )
         return msgspec.structs.replace(last, role=Role.FOLLOWER, applied_index=self._applier.applied, is_shut_down=True)
-
-    # --- asking ----------------------------------------------------------------------------
-
-    def _ask_index(self, request: BridgeRequest, done: Done, *, lasting: bool = False) -> None:
-        """A ``lasting`` request may still take effect if the backend stops before the answer arrives."""
-        begun = self._stopped is None
-
-        def on_outcome(outcome: frames.BridgeOutcome | Failure) -> None:
-            if not isinstance(outcome, Failure):
-                done(Outcome(outcome.index))
-            elif lasting and begun and isinstance(outcome.error, StoppedError):
-                done(Failure(UnknownOutcomeError(f"node stopped: {outcome.error}")))
-            else:
-                done(outcome)
-
-        self._ask(request, on_outcome)
-
-    def _ask(self, request: BridgeRequest, on_outcome: Settle[frames.BridgeOutcome]) -> None:
-        if self._stopped is not None:
-            on_outcome(Failure(StoppedError(str(self._stopped))))
-        elif len(self._requests) >= _MAX_REQUESTS:
-            on_outcome(Failure(BusyError(f"{_MAX_REQUESTS} requests are pending already")))
-        else:
-            self._send_request(request, on_outcome)
-
-    def _send_request(self, request: BridgeRequest, on_outcome: Settle[frames.BridgeOutcome]) -> None:
-        number = next(self._numbers)
-        self._requests[number] = on_outcome
-        self._send(frames.encode_request(number, request))
-
-    def _send(self, data: bytes) -> None:
-        if self._control is not None:
-            self._control.send(data)
-
-    def _fail_everything(self, error: Exception) -> None:
-        stopped = StoppedError(str(error))
-        self._applier.stop(stopped)
-        self._snapshots.give_up()
-        self._proposals.give_up(UnknownOutcomeError(f"node stopped: {error}"))
-        requests, self._requests = self._requests, {}
-        for on_outcome in requests.values():
-            on_outcome(Failure(stopped))
