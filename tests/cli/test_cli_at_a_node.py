@@ -8,9 +8,7 @@ import grpc
 import pytest
 
 from command_line import run_here
-from matchengine.cli import orders
 from matchengine.cluster.processes import free_addresses
-from matchengine.exchange import levels
 from matchengine.testing import Venue
 from matchengine.v1.machine_pb2 import SESSION_STATUS_ENDED_BY_OPERATOR, KeepAliveRequest, OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
@@ -230,12 +228,8 @@ def test_settings_that_cannot_work_are_named(options, text, tmp_path):
     assert done.code == 2 and text in done.err
 
 
-@pytest.mark.parametrize("is_cluster_older", [False, True])
 @pytest.mark.ci
-def test_an_amendment_keeps_the_protections_that_it_does_not_name(run, monkeypatch, is_cluster_older):
-    if is_cluster_older:
-        for module in orders, levels:
-            monkeypatch.setattr(module, "KEPT_CHOICES", levels.NEWEST_LEVEL + 1)
+def test_an_amendment_keeps_the_protections_that_it_does_not_name(run):
     run("instrument add ACME")
     run("submit ACME sell 5 11")
     for name in 1, 2:

@@ -1,6 +1,7 @@
 """``matchengine archive`` follows a market, and is killed."""
 
 import asyncio
+import json
 import os
 import shutil
 import sys
@@ -165,18 +166,20 @@ def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path
             assert exchange.call(line).code == 0
 
     with Exchange(tmp_path) as exchange:
-        exchange.start_node("--id a --data-dir a --profile fast --bootstrap --feature-level 3.6")
+        exchange.start_node("--id a --data-dir a --profile fast --bootstrap")
         exchange.call("instrument add ACME --tick 1 --lot 1")
         exchange.call("backup night.backup")
         trade(1)
         assert [exchange.call(line).code for line in lines] == [0] * 3
+        states = [*tmp_path.glob("*/.state/**/*.json")]
+        assert len(states) >= len(lines)
+        for path in states:
+            path.write_text(json.dumps(json.loads(path.read_text()) | {"cluster": ""}))
         if is_restored:
             exchange.node.terminate()
             exchange.node.wait()
             exchange.run("restore night.backup --id b --address @ --data-dir b")
             exchange.start_node("--id b --data-dir b --profile fast")
-        else:
-            assert exchange.call("cluster upgrade").code == 0
         trade(4)
         for done in map(exchange.call, lines):
             assert (done.code, "last row" in done.err) == (is_restored, is_restored), done.err

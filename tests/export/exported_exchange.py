@@ -9,8 +9,8 @@ from matchengine.v1 import exchange_pb2 as pb
 NODE = "--id a --data-dir a --profile fast"
 
 
-def started(exchange, options=""):
-    exchange.start_node(f"{NODE} --bootstrap {options}")
+def started(exchange):
+    exchange.start_node(f"{NODE} --bootstrap")
     must(exchange.call("instrument add ACME --tick 0.01 --lot 1"))
     return exchange
 

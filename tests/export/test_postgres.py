@@ -241,13 +241,20 @@ def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, se
     assert breaks == [("gap", int(index)), ("lost_trades", 0)]
 
 
-@pytest.mark.parametrize("level", ["", "--feature-level 3.6"])
-def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, url, level):
+def forget_identity(url):
+    """Leave the database as an export from a cluster without an identity has left it."""
+    query(url, "UPDATE matchengine.export_position SET cluster = ''")
+
+
+@pytest.mark.parametrize("has_identity", [True, False])
+def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, url, has_identity):
     with Exchange(tmp_path) as exchange:
-        trade(started(exchange, level), 10)
+        trade(started(exchange), 10)
         must(exchange.call("backup night.backup"))
         trade(exchange, 21, 22)
         must(export(exchange, url))
+        if not has_identity:
+            forget_identity(url)
         restore_backup(exchange)
         trade(exchange, 31, 32, 33, 34)
         done = export(exchange, url, f"--accept-cluster {'0' * 16}")
@@ -292,9 +299,9 @@ def test_a_running_exporter_stops_when_it_reconnects_to_another_history(exchange
 
 def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, url):
     with Exchange(tmp_path) as exchange:
-        trade(started(exchange, "--feature-level 3.6"), 10)
+        trade(started(exchange), 10)
         must(export(exchange, url))
-        must(exchange.call("cluster upgrade"))
+        forget_identity(url)
         trade(exchange, 20)
         must(export(exchange, url))
     assert trades(url) == [(1, 1, 10), (1, 2, 20)]

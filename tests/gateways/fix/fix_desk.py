@@ -8,11 +8,9 @@ import pytest
 
 from fix_client import FixClient
 from matchengine.cluster.processes import free_addresses
-from matchengine.exchange.levels import LENIENT_CHANGES
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.sessions import SessionMachine
 from matchengine.venue.client.exchange import SELL
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -35,7 +33,7 @@ def gateway(trading, exchange_node):
 
     @asynccontextmanager
     async def start(before=None, **settings):
-        async with trading(level=4) as (client, reader):
+        async with trading() as (client, reader):
             if before is not None:
                 await before(client)
             (address,) = free_addresses(1)
@@ -95,13 +93,12 @@ class Desk:
 
 
 @pytest.fixture
-def desk(gateway, exchange_node):
+def desk(gateway):
     @asynccontextmanager
     async def start(**settings):
         clients = []
 
         async def prepare(client):
-            exchange_node.machine.levels = Levels(2, LENIENT_CHANGES)
             client.account = 2
             await client.add_instrument("XYZ", "1", "1")
             clients.append(client)

@@ -14,7 +14,7 @@ REFUSAL = f"UNKNOWN_INSTRUMENT: Symbol(55) {CONTRACT} is a futures contract, and
 
 
 @pytest.fixture
-def desk(gateway, exchange_node):
+def desk(gateway):
     """Alice's account has a long position, an order "exit" and a conditional order "stop" before she logs on."""
 
     @asynccontextmanager
@@ -22,7 +22,6 @@ def desk(gateway, exchange_node):
         clients = []
 
         async def prepare(client):
-            exchange_node.machine.levels = exchange_node.machine.newest_levels
             await client.add_instrument("XYZ", "1", "1")
             await client.add_asset("USD", 2)
             await client.list_contract(CONTRACT, "1", "1", asset="USD", fund_account=9)

@@ -48,7 +48,7 @@ def venue(trading, exchange_node, monkeypatch):  # noqa: F811
 
     @asynccontextmanager
     async def start():
-        async with trading(level=7) as (client, reader), AsyncExitStack() as stack:
+        async with trading() as (client, reader), AsyncExitStack() as stack:
             network = Network(exchange_node.served_at)
             server = await asyncio.start_server(network.carry, "127.0.0.1", 0)
             stack.callback(server.close)

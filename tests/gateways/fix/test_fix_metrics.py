@@ -26,7 +26,7 @@ def logged_on(trading, exchange_node, monkeypatch):
 
     @asynccontextmanager
     async def start():
-        async with trading(level=7):
+        async with trading():
             (address,) = free_addresses(1)
             sessions = {"ALICE": SessionSettings(1, recv_window_s=40), "BOB": SessionSettings(2)}
             gateway = FixGateway(GatewayConfig(address, "MATCHENGINE", sessions, exchange_node.served_at))

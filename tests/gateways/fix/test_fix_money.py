@@ -6,8 +6,6 @@ import pytest
 from tests.gateways.fix.fix_desk import RESET, STATE, Desk, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
 
 from matchengine.errors import GapError
-from matchengine.exchange.levels import LIMITED_AMOUNTS
-from matchengine.replication.contracts.levels import Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeReader
 
@@ -131,9 +129,8 @@ async def test_an_order_for_an_amount_is_restated_when_the_price_rises(desk):
         assert (await at.hear(3))[1:] == ["F 1 ends 2 1 1", "D 2 ends 1 1 0"]
 
 
-async def test_an_order_for_an_amount_ends_at_its_price(desk, exchange_node):
+async def test_an_order_for_an_amount_ends_at_its_price(desk):
     async with desk() as at:
-        exchange_node.machine.levels = Levels(2, LIMITED_AMOUNTS)
         await fund(at)
         await at.sell(4, 50)
         await at.sell(9, 100)
@@ -187,15 +184,6 @@ async def test_an_order_if_touched_waits_for_a_better_price_which_can_be_replace
         at.send("G", "less", touched | {41: "z", 99: 40, 38: 8})
         heard = [each.partition(" is not valid")[0] for each in await at.hear(3, (150, 38, 58))]
         assert heard == ["D 9", "9: INVALID_STOP_PRICE: stop 39", "5 8"]
-
-
-async def test_below_their_level_the_orders_are_rejected_with_the_remedy(gateway):
-    async with gateway() as (alice, reader):
-        await log_on(alice)
-        at = Desk(alice, None, reader)
-        at.send("D", "x", {55: "ACME", 40: "J", 99: 45})
-        assert "cluster upgrade" in (await at.hear(1, (58,)))[0]
-        assert await reader.open_orders() == []
 
 
 async def test_an_oco_leg_is_restated_when_the_other_one_is_lowered(desk):

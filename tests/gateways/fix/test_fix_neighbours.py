@@ -18,11 +18,8 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.venue.server import order_entry
-
-LEVELS = [pytest.param(None, id="newest"), pytest.param(Levels(5, 8), id="5.8")]
 
 
 @pytest.fixture
@@ -31,9 +28,8 @@ def neighbours(trading, exchange_node, monkeypatch):
     monkeypatch.setattr(gateway_module, "_GOODBYE_S", 0)
 
     @asynccontextmanager
-    async def start(levels=None):
-        async with trading(level=7) as (_, reader):
-            exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
+    async def start():
+        async with trading() as (_, reader):
             (address,) = free_addresses(1)
             sessions = {"ALICE": SessionSettings(1, recv_window_s=60), "BOB": SessionSettings(2, recv_window_s=60)}
             gateway = FixGateway(GatewayConfig(address, "MATCHENGINE", sessions, exchange_node.served_at))
@@ -66,9 +62,8 @@ def refuse_batches_with(monkeypatch, text):
     monkeypatch.setattr(order_entry._Batches, "propose", check)
 
 
-@pytest.mark.parametrize("levels", LEVELS)
-async def test_an_order_from_any_time_before_the_numbering_is_only_answered(neighbours, levels):
-    async with neighbours(levels) as here:
+async def test_an_order_from_any_time_before_the_numbering_is_only_answered(neighbours):
+    async with neighbours() as here:
         header = here.bob.header
         for day in ("20200101", "19700101", "19691231", "19000101", "00010101"):
             here.bob.header = [*header, (43, "Y"), (122, f"{day}-00:00:00")]
@@ -79,10 +74,9 @@ async def test_an_order_from_any_time_before_the_numbering_is_only_answered(neig
         assert not await here.reader.for_account(2).open_orders()
 
 
-@pytest.mark.parametrize("levels", LEVELS)
-async def test_a_refused_batch_ends_only_the_session_that_is_to_blame(neighbours, monkeypatch, levels):
+async def test_a_refused_batch_ends_only_the_session_that_is_to_blame(neighbours, monkeypatch):
     refuse_batches_with(monkeypatch, b"poison")
-    async with neighbours(levels) as here:
+    async with neighbours() as here:
         here.bob.order("poison", 1, "0.1", "1.00")
         here.alice.order("a", 1, "0.1", "1.00")
         assert await hear(here.alice, 1) == [("8", "0", "a", "")]
@@ -109,9 +103,8 @@ async def test_the_end_of_the_session_for_orders_logs_out_only_those_with_an_ord
         assert await hear(here.alice, 1) == [("8", "0", "a", "")]
 
 
-@pytest.mark.parametrize("levels", LEVELS)
-async def test_a_gateway_is_ready_only_while_a_request_passes(neighbours, monkeypatch, levels):
-    async with neighbours(levels) as here:
+async def test_a_gateway_is_ready_only_while_a_request_passes(neighbours, monkeypatch):
+    async with neighbours() as here:
         assert await here.gateway.why_not_ready() == ""
         with monkeypatch.context() as patch:
             refuse_batches_with(patch, b"")

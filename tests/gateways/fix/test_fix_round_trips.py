@@ -110,7 +110,7 @@ async def test_further_sessions_open_no_further_connections_to_the_nodes(trading
     sessions = {f"S{account}": SessionSettings(account) for account in range(1, 9)}
     (address,) = free_addresses(1)
     clients = [FixClient(address, name) for name in sessions]
-    async with trading(level=4):
+    async with trading():
         config = gateway_module.GatewayConfig(address, "MATCHENGINE", sessions, exchange_node.served_at)
         running = asyncio.create_task(gateway_module.FixGateway(config).run())
         try:

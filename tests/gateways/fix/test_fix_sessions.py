@@ -10,7 +10,6 @@ import pytest
 
 from fix_client import TIMEOUT_S, FixClient, frame
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import RefusedError
 from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
@@ -119,8 +118,8 @@ def venue(trading, exchange_node, monkeypatch):
     monkeypatch.setattr(gateway_module, "_GOODBYE_S", 0)
 
     @asynccontextmanager
-    async def start(level=7, **settings):
-        async with trading(level=level) as (client, reader), AsyncExitStack() as stack:
+    async def start(**settings):
+        async with trading() as (client, reader), AsyncExitStack() as stack:
             found = Venue(client, reader, exchange_node.served_at, SessionSettings(1, **settings), stack)
             await found.gateway()
             yield found
@@ -160,7 +159,7 @@ async def test_a_refused_logon_says_why_and_disturbs_no_gateway(venue, caplog):
 
 @pytest.mark.ci
 async def test_a_number_that_climbs_opens_no_gateway_until_a_reset(venue):
-    async with venue(level=4) as here:
+    async with venue() as here:
         await here.log_on()
         await here.log_out()
         assert (await here.refusal()).startswith("MsgSeqNum too low, expecting 3 but received 1; log on with Reset")
@@ -258,9 +257,3 @@ async def test_a_client_that_counts_refusals_skips_no_report(venue):
         here.alice.send("A")
         await here.log_on()
         assert (await here.until("8")).get(11) == "a"
-
-
-async def test_a_schedule_needs_its_level(venue):
-    with pytest.raises(RefusedError, match=r"with a schedule: this needs feature level 0\.7"):
-        async with venue(level=6, schedule=Hours()):
-            pass

@@ -97,13 +97,15 @@ async def test_the_log_counts_a_late_request_before_the_client_hears_of_it(venue
 async def test_of_old_messages_that_are_sent_again_only_the_unexecuted_are_rejected(venue):
     async with venue(recv_window_s=WINDOW_S) as here:
         alice = here.alice
-        await here.log_on()
+        with delayed():
+            await here.log_on()
         alice.order("executed", 1, "0.1", "1.00")
         while not await here.open_orders():
             pass
         alice.disconnect()
         alice.order("lost", 1, "0.1", "1.00")
-        long_ago = format_time(time.time_ns() - 600 * SECOND)
+        # After the Logon, because an earlier message may belong to an earlier numbering.
+        long_ago = format_time(time.time_ns() - (WINDOW_S + 5) * SECOND)
         alice.sent = {number: (kind, long_ago, fields) for number, (kind, _, fields) in alice.sent.items()}
         await here.gateway()
         await here.log_on()

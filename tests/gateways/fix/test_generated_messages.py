@@ -8,7 +8,6 @@ from functools import cache
 from itertools import zip_longest
 
 import pytest
-from running_gateway import found_at
 from tests.gateways.fix.fix_desk import log_on
 
 from fix_client import FixClient, format_time, frame, take_message
@@ -36,7 +35,6 @@ from generated_cases import (
 from matchengine.gateways.fix import dictionary, messages, orders
 from matchengine.gateways.fix.codec import DATA_FIELDS
 from matchengine.gateways.fix.fix42 import TYPES_42
-from matchengine.replication.contracts.levels import Levels
 
 
 @pytest.fixture(autouse=True)
@@ -363,9 +361,6 @@ async def test_every_field_of_every_message_at_every_limit(caplog):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("levels", [None, Levels(5, 8), Levels(4, 7)], ids=str)
-async def test_many_drawn_messages(search, caplog, monkeypatch, levels):
-    if levels:
-        found_at(monkeypatch, levels)
-    for seed in search(seconds=30 if levels else 120, at_least=1):
+async def test_many_drawn_messages(search, caplog):
+    for seed in search(seconds=120, at_least=1):
         await send_beside_innocent_orders(caplog, drawn_cases(seed, 2_000, REQUESTS, limits_of, is_command))

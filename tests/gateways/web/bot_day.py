@@ -1,4 +1,4 @@
-"""Each usual request of a bot, with each of its errors, for comparisons between versions and feature levels."""
+"""Each usual request of a bot, with each of its errors, for comparisons between versions."""
 
 import asyncio
 
@@ -87,11 +87,11 @@ async def open_market(node, tls=""):
         await other.new_order("ACME", BUY, "1", "100", cl_ord_id=2)
 
 
-async def bot_day(trader, day=DAY, tls=""):
+async def bot_day(trader, tls=""):
     """The essence of all answers, at a new market with ACME.  ``tls`` is for the other account's orders."""
     await open_market(trader.node, tls)
     answers = []
-    for route, values, code in day:
+    for route, values, code in DAY:
         answers.append(answer := await sign(trader, route, **values)())
         assert code_of(answer) == code, (route, values, answer)
     return essence(answers)

@@ -8,7 +8,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from msgspec.structs import replace
 from websockets.asyncio.client import connect
 
 from aged_venues import SMALL_JOURNAL_OPTIONS, age_cluster
@@ -22,7 +21,6 @@ from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.serving import listen, serving
 from matchengine.testing import Venue
 from matchengine.up.flows import past
-from matchengine.up.flows.node_access import OnlyVoter
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 from signed_requests import Request, rest_request, signed_params
@@ -117,15 +115,6 @@ async def body_of(handling):
 def shorten_journal(monkeypatch, max_bytes):
     """Let the nodes of venues remember only so much."""
     monkeypatch.setattr(past, "RecordedExchange", lambda seed, *_, **__: RecordedExchange(seed, max_bytes))
-
-
-def found_at(monkeypatch, levels):
-    """Let venues begin at these feature levels."""
-    monkeypatch.setattr(
-        past,
-        "OnlyVoter",
-        lambda config, *rest, **options: OnlyVoter(replace(config, feature_level=levels), *rest, **options),
-    )
 
 
 async def trade(address, *prices, symbol="ACME"):

@@ -9,17 +9,15 @@ from itertools import product
 
 import pytest
 from bot_day import bot_day, code_of, sign
-from running_gateway import LIMIT, Trader, acme_trader, another_gateway, found_at, until_followed
+from running_gateway import LIMIT, Trader, acme_trader, another_gateway, until_followed
 from websockets.asyncio.client import connect
 
-from matchengine.exchange.levels import CONDITIONS
 from matchengine.gateways.web.server import operations
 from matchengine.gateways.web.server.limits import IntervalCounts
 from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.strict import MarketFilters, StrictRules
 from matchengine.gateways.web.spot import order_counts, order_refusals, terms_feed
 from matchengine.gateways.web.spot.terms_feed import TermsFeed
-from matchengine.replication.contracts.levels import Levels
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, SELL
 from signed_requests import rest_request, signed_params
@@ -323,11 +321,9 @@ async def test_the_limit_of_open_orders_holds_across_two_gateways():
         assert len(await bot.ask("openOrders")) == 5
 
 
-@pytest.mark.parametrize("level", [CONDITIONS - 1, *nightly([CONDITIONS])])
 @pytest.mark.parametrize("name", ["MAX_NUM_ORDERS", *nightly(["MAX_NUM_ALGO_ORDERS", "MAX_NUM_ORDER_LISTS"])])
 @pytest.mark.ci
-async def test_reads_replace_the_limits_of_open_orders_below_their_level(monkeypatch, level, name):
-    found_at(monkeypatch, Levels(5, level))
+async def test_simultaneous_requests_and_a_replacement_keep_to_the_limits_of_open_orders(name):
     route, terms = COUNTED[name]
     async with market(f"{{ {name.lower()} = 2 }}") as (bot, _):
         answers = await asyncio.gather(*(bot.send(route, **terms) for _ in range(4)))

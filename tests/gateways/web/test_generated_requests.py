@@ -13,7 +13,6 @@ from urllib.parse import quote
 
 import aiohttp
 import pytest
-from running_gateway import found_at
 from test_order_parameters import ROUTES
 
 from generated_cases import (
@@ -45,7 +44,6 @@ from matchengine.gateways.web.server.strict import MarketFilters, StrictRules
 from matchengine.gateways.web.serving import serving
 from matchengine.gateways.web.spot.operations import OPERATIONS
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, PEGS, TIMES_IN_FORCE
-from matchengine.replication.contracts.levels import Levels
 from signed_requests import rest_request, signed_params
 
 # --- valid requests ------------------------------------------------------------------------
@@ -356,7 +354,7 @@ async def send_round(venue, innocent, odd, cases):
     venue.check_log(*cases)
 
 
-async def send_beside_innocent_orders(caplog, cases, at_once=16, *, has_shared_batches=True):
+async def send_beside_innocent_orders(caplog, cases, at_once=16):
     """Rounds of so many cases go to an ordinary gateway and to a strict one by turns."""
     async with (
         watched_venue(caplog, 2 * at_once) as venue,
@@ -370,8 +368,7 @@ async def send_beside_innocent_orders(caplog, cases, at_once=16, *, has_shared_b
         await venue.check_unharmed()
         executed, shared = await venue.count_executed()
     assert executed > len(cases) / 15
-    if has_shared_batches:
-        assert shared > executed / 3
+    assert shared > executed / 3
 
 
 @pytest.mark.ci
@@ -402,11 +399,7 @@ async def test_every_field_of_every_request_at_every_limit(caplog):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("levels", [None, Levels(5, 8), Levels(4, 7)], ids=str)
-async def test_many_drawn_requests(search, caplog, monkeypatch, levels):
-    if levels:
-        found_at(monkeypatch, levels)
-    for seed in search(seconds=30 if levels else 120, at_least=1):
+async def test_many_drawn_requests(search, caplog):
+    for seed in search(seconds=120, at_least=1):
         cases = drawn_cases(seed, 2_000, REQUESTS, limits_of, is_command)
-        # At the older levels, each request is a batch of its own.
-        await send_beside_innocent_orders(caplog, cases, has_shared_batches=not levels)
+        await send_beside_innocent_orders(caplog, cases)

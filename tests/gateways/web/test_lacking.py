@@ -4,14 +4,11 @@ import json
 from dataclasses import replace
 
 import pytest
-from running_gateway import WebCaller, acme_trader, found_at, trade
+from running_gateway import WebCaller, acme_trader, trade
 from test_order_parameters import BID, OCO, REPLACEMENT, SALE, ask
 from websockets.sync.client import connect
 
-from matchengine import Levels
 from matchengine.gateways.web.spot.operations import OPERATIONS
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.testing import Venue
 from signed_requests import Request
 
@@ -118,8 +115,7 @@ def test_what_binance_refuses_keeps_its_error(caller):
 
 
 @pytest.mark.ci
-async def test_orders_that_need_a_higher_level_until_it_is_raised(monkeypatch):
-    found_at(monkeypatch, Levels(5, 8))
+async def test_a_trailing_stop_with_a_stop_price_and_a_take_profit_leg_are_not_lacking():
     trailing = STOP | {"trailingDelta": 100}
     with_take_profit = SALE | {"aboveType": "TAKE_PROFIT", "aboveStopPrice": 110}
     requests = [
@@ -131,9 +127,5 @@ async def test_orders_that_need_a_higher_level_until_it_is_raised(monkeypatch):
     ]
     async with acme_trader() as trader:
         await trade(trader.node, 100)
-        for route, values in requests:
-            assert says_so(await ask(trader, route, **values)), route
-        await Admin(channels := Channels()).upgrade(trader.node)
-        await channels.close()
         for route, values in requests:
             assert "code" not in await ask(trader, route, **values), route

@@ -8,12 +8,9 @@ import gc
 import time
 
 import pytest
-from running_gateway import acme_trader, found_at
+from running_gateway import acme_trader
 
-from matchengine import Levels
 from matchengine.gateways.web.server.order_session import OrderSession
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from signed_requests import rest_request
 
@@ -39,7 +36,6 @@ AMEND = "PUT order/amend/keepPriority"
 CANCEL_REPLACE = "POST order/cancelReplace"
 
 # Binance's error codes.
-UNSUPPORTED_OPERATION = -1020
 ILLEGAL_CHARACTERS = -1100
 BAD_PRECISION = -1111
 INVALID_TIME_IN_FORCE = -1115
@@ -122,8 +118,7 @@ async def test_what_happens_just_before_a_command_counts(route, values, event, c
 
 
 @pytest.mark.ci
-async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypatch):
-    found_at(monkeypatch, Levels(4, 7))
+async def test_a_request_takes_effect_once_and_its_repetition_gets_the_first_response():
     async with acme_trader() as trader:
         await open_market(trader.node)
         requests = [
@@ -137,24 +132,15 @@ async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypa
         ]
         first = [await request() for request in requests]
         orders = await send(trader, "GET allOrders", **ACME)
-        await Admin(channels := Channels()).upgrade(trader.node)
-        await channels.close()
-        # The gateway learns the new level from the answer to the first one.
-        assert await requests[0]() == first[0]
-        again = [await request() for request in requests]
-        assert again[2:] == first[2:]
-        # A rejection after a read has left no reason in the cluster, and the gateway invents none.
-        assert [each["msg"] for each in again[:2]] == ["Order rejected: REFUSED_BEFORE."] * 2
+        assert [await request() for request in requests] == first
         assert await send(trader, "GET allOrders", **ACME) == orders
 
 
-@pytest.mark.parametrize(("levels", "code"), [(Levels(4, 7), UNSUPPORTED_OPERATION), (Levels(5, 8), None)], ids=str)
-async def test_do_nothing_for_an_account_with_a_rate_needs_conditions(levels, code, monkeypatch):
-    found_at(monkeypatch, levels)
+async def test_do_nothing_is_accepted_for_an_account_with_a_rate():
     async with acme_trader() as trader, ExchangeClient(trader.node) as operator:
         await operator.set_limits(7, max_rate=100)
         await send(trader, "POST order", **BID_A)
-        assert code_of(await send(trader, CANCEL_REPLACE, **REPLACE_A, orderRateLimitExceededMode="DO_NOTHING")) == code
+        assert code_of(await send(trader, CANCEL_REPLACE, **REPLACE_A, orderRateLimitExceededMode="DO_NOTHING")) is None
 
 
 @pytest.mark.ci
@@ -174,9 +160,7 @@ async def test_an_order_that_was_rejected_for_its_symbol_does_not_exist():
         assert code_of(await send(trader, "GET order", **ORDER_A)) == NO_SUCH_ORDER
 
 
-@pytest.mark.parametrize("levels", [Levels(5, 8), pytest.param(Levels(4, 7), marks=pytest.mark.nightly)], ids=str)
-async def test_a_list_with_a_wrong_term_enters_no_order(levels, monkeypatch):
-    found_at(monkeypatch, levels)
+async def test_a_list_with_a_wrong_term_enters_no_order():
     async with acme_trader() as trader:
         for changes, code, detail in (
             ({"quantity": 4, "aboveIcebergQty": "1.5"}, BAD_PRECISION, "display quantity 1.5"),
@@ -189,9 +173,8 @@ async def test_a_list_with_a_wrong_term_enters_no_order(levels, monkeypatch):
             assert await send(trader, "GET allOrders", **ACME) == [], changes
 
 
-async def test_the_cancellation_of_all_orders_shows_no_orders_of_other_accounts(monkeypatch):
-    """Below level 7, the exchange's answer has the trade of two pegs that the cancellation has moved."""
-    found_at(monkeypatch, Levels(4, 6))
+async def test_the_cancellation_of_all_orders_shows_no_orders_of_other_accounts():
+    """The cancellation moves two pegs, which then trade."""
     peg = {"pegPriceType": "MIDPOINT_PEG", "pegFloating": "true"}
     async with acme_trader() as trader:
         for account, terms in (

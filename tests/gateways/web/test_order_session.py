@@ -10,7 +10,6 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, servin
 from async_waiting import until
 from matchengine import BUY, ExchangeClient, ExchangeReader
 from matchengine.errors import MatchEngineError, UnknownOutcomeError
-from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
@@ -18,7 +17,6 @@ from matchengine.gateways.web.server.order_session import TIMEOUT_S, OrderSessio
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.replication.contracts.backend import Failure
-from matchengine.replication.contracts.levels import DEADLINES, Levels
 from matchengine.replication.sessions.keyed import KEY_BYTES
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
@@ -76,7 +74,6 @@ class Venue:
 
 @pytest.fixture
 async def venue(serving, exchange_node, monkeypatch):
-    exchange_node.machine.levels = exchange_node.machine.newest_levels
     async with serving(exchange_node, exchange_services):
         async with ExchangeClient(exchange_node.served_at) as operator:
             await operator.add_instrument("ACME", "1", "1")
@@ -100,11 +97,7 @@ async def test_an_order_whose_caller_has_given_up_is_never_sent(venue):
     assert await venue.executed() == ["timely"]
 
 
-@pytest.mark.parametrize(("library_level", "executed"), [(DEADLINES, NAMES), (DEADLINES - 1, [])])
-async def test_an_order_that_has_timed_out_is_resent_only_to_a_cluster_with_deadlines(
-    venue, exchange_node, library_level, executed
-):
-    exchange_node.machine.levels = Levels(library_level, NEWEST_LEVEL)
+async def test_an_order_that_has_timed_out_is_resent(venue):
     await venue.drain()
     assert await venue.codes_in_outage(NAMES) == [UNKNOWN_OUTCOME] * len(NAMES)
-    assert await venue.executed() == executed
+    assert await venue.executed() == NAMES

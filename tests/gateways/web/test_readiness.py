@@ -5,9 +5,8 @@ import contextlib
 
 import grpc
 import pytest
-from running_gateway import acme_trader, another_gateway, found_at
+from running_gateway import acme_trader, another_gateway
 
-from matchengine import Levels
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.auth.directory import CredentialsError
@@ -18,7 +17,6 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
 from matchengine.venue.client.gateway_client import GatewayClient
 from signed_requests import Request
-from tiers import nightly
 
 
 class Follower(ClusterServicer):
@@ -61,11 +59,8 @@ async def test_a_gateway_that_reaches_only_a_follower_is_not_ready(tmp_path, mon
         await server.stop(None)
 
 
-@pytest.mark.parametrize("levels", [None, Levels(3, 6), *nightly([(Levels(4, 7),), (Levels(5, 8),)])])
 @pytest.mark.ci
-async def test_a_gateway_whose_session_passes_nothing_is_not_ready(levels, monkeypatch):
-    if levels:
-        found_at(monkeypatch, levels)
+async def test_a_gateway_whose_session_passes_nothing_is_not_ready(monkeypatch):
     async with acme_trader() as trader, readiness(trader.directory, trader.node, monkeypatch) as status:
         assert [await status(30) for _ in range(2)] == [200, 200]
         monkeypatch.setattr(ClientSession, "submit", lambda *_, **__: asyncio.Event().wait())

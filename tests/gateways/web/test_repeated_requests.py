@@ -6,12 +6,10 @@ import shutil
 from functools import partial
 
 import pytest
-from running_gateway import KEYS, RunningGateway, acme_trader, another_gateway, found_at, kill_leader, running_market
+from running_gateway import KEYS, RunningGateway, acme_trader, another_gateway, kill_leader, running_market
 from websockets.asyncio.client import connect
 
-from matchengine import Levels
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import ChildProcess, node_command
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.keys import put_key
 from matchengine.gateways.web.server.parameters import Parameters
@@ -150,9 +148,7 @@ async def delist(trader, other):
     assert await order(other) == first
 
 
-@pytest.mark.parametrize("levels", [Levels(5, 8), pytest.param(Levels(4, 7), marks=pytest.mark.nightly)], ids=str)
-async def test_accounts_with_one_secret_get_their_own_answers(levels, monkeypatch):
-    found_at(monkeypatch, levels)
+async def test_accounts_with_one_secret_get_their_own_answers():
     async with acme_trader(rules="") as gateway:
         keys = {account: ApiKey(f"key-{account}", "shared", account) for account in (1, 2, 3)}
         for key in keys.values():
@@ -217,12 +213,9 @@ async def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
 
 
 @pytest.mark.ci
-async def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_cluster(tmp_path):
+async def test_a_gateway_before_its_cluster_and_beside_another_cluster(tmp_path):
     cluster = LocalCluster(1, tmp_path)
     (node,) = cluster.nodes
-    command = node_command(node.id, node.address, tmp_path / node.id, bootstrap=True)
-    cluster.nodes[0] = ChildProcess(node.id, [*command, "--feature-level", "3.6"], node.log)
-    cluster.nodes[0].address = node.address
     gateway = RunningGateway(tmp_path, cluster.addresses)
     gateway.start()
     try:
@@ -233,7 +226,7 @@ async def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_c
             await operator.set_rules("ACME", positions=True)
         await offer(cluster.addresses)
         trader = Trader(gateway)
-        await upgrade(trader, cluster)
+        await repeat_an_order(trader, cluster)
         await replace(trader, cluster, tmp_path / node.id)
         assert gateway.stop() == 0
     finally:
@@ -241,14 +234,12 @@ async def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_c
         await cluster.stop()
 
 
-async def upgrade(trader, cluster):
-    for held, told in (("6.00000000", "`matchengine cluster upgrade`"), ("9.00000000", "the gateway keeps to cluster")):
-        await cluster.until(f"the log has {told}", partial(has_logged, trader.gateway, told))
-        order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
-        assert [(await order())["status"] for _ in range(2)] == ["FILLED"] * 2
-        assert (await trader.sign("DELETE", "order", symbol="ACME", orderId=99)())["code"] == -2011
-        assert await trader.held() == held
-        await cluster.admin.upgrade(cluster.addresses[0])
+async def repeat_an_order(trader, cluster):
+    await cluster.until("the gateway knows its cluster", partial(has_logged, trader.gateway, "keeps to cluster"))
+    order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
+    assert [(await order())["status"] for _ in range(2)] == ["FILLED"] * 2
+    assert (await trader.sign("DELETE", "order", symbol="ACME", orderId=99)())["code"] == -2011
+    assert await trader.held() == "3.00000000"
 
 
 async def has_logged(gateway, text):

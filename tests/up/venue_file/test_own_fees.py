@@ -4,9 +4,7 @@ import pytest
 from tests.up.venue_file.test_venue_plan import ACME, account, exchange  # noqa: F401 - a fixture
 from tests.venue.server.conftest import backend_in_memory, exchange_node, make_node, serving  # noqa: F401 - fixtures
 
-from matchengine import Levels
 from matchengine.errors import InputError
-from matchengine.exchange.levels import ACCOUNT_FEES
 from matchengine.up.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -43,13 +41,6 @@ async def test_a_rate_changes_although_the_one_before_it_stays(exchange):  # noq
         assert changes == ["in ACMEUSD-PERP, taker_fee 7 -> 9"]
         fees = (await at.reader.account_status()).fees
         assert {each.symbol: each.taker_fee for each in fees} == {"ACME": 400, "ACMEUSD-PERP": 9}
-
-
-async def test_a_lower_level_is_an_obstacle(exchange):  # noqa: F811
-    async with exchange() as at:
-        at.node.machine.levels = Levels(at.node.machine.levels.library, ACCOUNT_FEES - 1)
-        (obstacle,) = (await at.plan(with_fees("ACME.taker_fee = 0"))).obstacles
-        assert "the fees of the file's accounts need machine level 13" in obstacle
 
 
 @pytest.mark.parametrize(

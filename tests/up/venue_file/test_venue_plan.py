@@ -9,8 +9,7 @@ import pytest
 from tests.venue.server.conftest import backend_in_memory, exchange_node, make_node, serving  # noqa: F401 - fixtures
 
 import memory_backend
-from matchengine import SELL, Entry, Levels, RefusedError
-from matchengine.exchange import funding
+from matchengine import SELL, Entry, RefusedError
 from matchengine.gateways.web.server.keys import read_keys, remove_key
 from matchengine.service import exchange_services
 from matchengine.up.venue_file import plan as planning
@@ -210,14 +209,6 @@ async def test_an_inherited_lot_changes_once_no_order_is_open(exchange):
         assert (await at.apply(ONE_PAIR))[0] == "lot 0.001 -> 0.0001"
 
 
-async def test_a_cluster_of_the_last_release_takes_a_file_without_assets(exchange):
-    async with exchange() as at:
-        at.node.machine.levels = Levels(3, 6)
-        (obstacle,) = (await at.plan(ACME)).obstacles
-        assert "needs machine level 7, and the cluster is at 6" in obstacle and "cluster upgrade" in obstacle
-        assert len(await at.apply("[instruments.ACME]\n[accounts.a]\nnumber = 1\nlimits.max_rate = 5")) == 4
-
-
 async def test_a_refusal_names_its_change_and_says_how_far_the_run_has_come(exchange):
     async with exchange() as at:
         await at.apply(ACME + account())
@@ -286,20 +277,17 @@ async def test_nothing_moves_when_the_journal_has_dropped_the_deposit(exchange):
         assert planned.changes == [] and planned.notes[0].startswith("USD of alice and 1 more: funded before")
 
 
-async def test_files_leave_sources_to_banks_and_fund_nothing_again_after_an_upgrade(exchange, monkeypatch):
-    for module in (funding, planning):
-        monkeypatch.setattr(module, "MAX_EARLIER_SOURCES", 4)
-    monkeypatch.setattr(planning, "_SPARE_SOURCES", 2)
+async def test_files_leave_sources_to_banks(exchange, monkeypatch):
+    monkeypatch.setattr(planning, "_MAX_SOURCES", 2)
     first, both = ASSETS + account(), ASSETS + account() + account("bob", 2)
     async with exchange() as at:
-        at.node.machine.levels = Levels(4, 7)
         await at.apply(first)
         (obstacle,) = (await at.plan(both)).obstacles
-        assert "4 in total; a file may use 2" in obstacle and "cluster upgrade" in obstacle
+        assert "4 in total; a file may use 2" in obstacle
         await at.client.deposit(1, "USD", "1")
         await at.client.deposit(1, "USD", "1", source="bank", number=1)
         assert await at.apply(first) == [], "a file that needs no new source is not refused"
-        at.node.machine.levels = Levels(5, 8)
+        monkeypatch.setattr(planning, "_MAX_SOURCES", 8)
         await at.apply(both)
         assert await at.usd() == {1: 102, 2: 100}
 

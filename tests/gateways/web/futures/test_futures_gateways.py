@@ -5,7 +5,7 @@ import json
 
 import pytest
 from futures_callers import LIMIT, STOP, Bot, futures_venue, reset_market
-from running_gateway import another_gateway, found_at
+from running_gateway import another_gateway
 from websockets.asyncio.client import connect
 
 from matchengine.gateways.web.futures import user_feed
@@ -14,7 +14,6 @@ from matchengine.gateways.web.server.binance_weights import weight_of
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.operations import weights_of
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.replication.contracts.levels import Levels
 from matchengine.venue.client.reader import ExchangeReader
 
 BID = LIMIT | {"symbol": "BTCUSDT", "side": "BUY", "price": "49000", "quantity": "0.01"}
@@ -125,15 +124,3 @@ async def test_an_order_needs_no_read(venue, bots, monkeypatch):
         for name in ("contracts", "instruments", "instrument_status", "wallet", "order", "depth"):
             monkeypatch.setattr(ExchangeReader, name, None)
         assert (await send(trader, bot.request("POST order", **BID))).body["status"] == "NEW"
-
-
-@pytest.mark.ci
-def test_below_its_level_the_countdown_uses_the_timer_of_the_account(monkeypatch):
-    found_at(monkeypatch, Levels(7, 10))
-    with futures_venue() as venue:
-        reset_market(venue)
-        bot = Bot(venue, "alice")
-        assert bot("POST order", **BID)["status"] == "NEW"
-        assert bot("POST countdownCancelAll", symbol="ETHUSDT", countdownTime=1000)["countdownTime"] == "1000"
-        venue.advance(seconds=2)
-        assert bot("GET openOrders") == []
