@@ -69,12 +69,6 @@ def test_a_time_in_force_is_named_if_the_phase_takes_others(phase, kind, time_in
     assert explain_rejection(pb.Command(new_order=order), "NOT_IN_THIS_PHASE", facts).endswith(words)
 
 
-def test_an_amount_with_a_limit_names_the_level_that_it_needs():
-    order = pb.NewOrder(ord_type=pb.ORD_TYPE_LIMIT, price="9", amount="70", time_in_force=pb.TIME_IN_FORCE_IOC)
-    words = explain_rejection(pb.Command(new_order=order), "TERMS_NOT_ALLOWED", RejectionFacts(level=12))
-    assert words.startswith("an order by amount with a price limit needs machine level 13, and the cluster is at 12")
-
-
 def test_every_reason_for_a_rejection_has_words_even_without_facts():
     of_cancellations = {*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND, Reason.NONE}
     of_cancellations |= {Reason.LIQUIDATED, Reason.POSITION_CLOSED}

@@ -10,7 +10,7 @@ import pytest
 from release_pins import pinned
 
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_wire import typed_request
+from matchengine.venue.client.order_wire import OrderWire
 
 WRAPPERS = {field.name for field in pb.Command.DESCRIPTOR.fields if field.message_type is pb.Command.DESCRIPTOR}
 
@@ -34,7 +34,7 @@ def commands():
     pairs = combinations([each.SerializeToString() for each in with_one_field(pb.Command)], 2)
     merged = (pb.Command.FromString(data) for data in {first + second for first, second in pairs})
     given = list({each.SerializeToString(): each for each in merged if each.WhichOneof("command")}.values())
-    return list(zip(given, typed_request(given).commands, strict=True))
+    return list(zip(given, OrderWire().request(1, 1, 0, given, 0).commands, strict=True))
 
 
 def released_fields():
@@ -74,5 +74,5 @@ def test_the_previous_release_executes_a_command_exactly_if_it_knows_all_fields(
             ignored |= unknown
         elif not unknown:
             wrongly_rejected.append(given)
-    assert not ignored, "typed_request must send these fields in a wrapper that the previous release does not know"
+    assert not ignored, "OrderWire must send these fields in a wrapper that the previous release does not know"
     assert wrongly_rejected == []

@@ -148,15 +148,6 @@ def test_the_survivor_of_a_lost_quorum_goes_on_with_the_members_in_peers_json(st
     assert "nodeB" not in members
 
 
-def test_what_the_level_lacks_names_the_upgrade(start_node, matchengine):
-    here = ("--addresses", start_node("nodeA", "--bootstrap", "--feature-level", "0.0").leads().address)
-    assert matchengine("instrument", "add", "ACME", *here).code == 0
-    order = ("submit", "ACME", "buy", 1, 1, *here)
-    upgrade = ", and the cluster is at 0; `matchengine cluster upgrade` raises it"
-    assert f"time in force fok needs machine level 1{upgrade}" in matchengine(*order, "--tif", "fok").err
-    assert f"the text id abc needs machine level 2{upgrade}" in matchengine(*order, "--id", "abc").err
-
-
 def test_the_warning_about_open_metrics_is_a_line_of_the_log(start_node):
     port = free_addresses(1)[0].rpartition(":")[2]
     # An address that this machine does not have: the node warns, and then cannot bind it.

@@ -9,10 +9,7 @@ from urllib.parse import quote
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.signatures import ApiKey
-from matchengine.replication.client.admin import at_leader
-from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.levels import Levels
 from matchengine.up.directory import VenueAddresses
 from matchengine.up.flows.candle_file import read_candles
 from matchengine.up.flows.candle_flow import FollowedCandles
@@ -138,7 +135,6 @@ class DeclaredVenue:
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
         write_key_tables(self.file, lambda text: self._on_event(VenueEvent("warning", text)))
         self.first_symbol = await self._first_symbol(addresses)
-        await self._warn_of_older_level(",".join(addresses))
 
     async def _tell_of_marks(self, addresses: Sequence[str]) -> None:
         """Name each contract whose mark follows no index."""
@@ -158,19 +154,6 @@ class DeclaredVenue:
                 self._on_event(VenueEvent("starting", text))
             elif not contract.is_pinned:
                 self._on_event(VenueEvent("warning", unpinned_mark_note(symbol)))
-
-    async def _warn_of_older_level(self, addresses: str) -> None:
-        """Leave the raise to the user, because no earlier version can open the directory afterwards."""
-        status = await at_leader(addresses, "", lambda admin, leader: admin.status(leader, timeout_s=TIMEOUT_S))
-        active = Levels(status.active_levels.library, status.active_levels.machine)
-        newest = Levels(status.newest_levels.library, status.newest_levels.machine)
-        if not active.covers(newest):
-            text = (
-                f"{self.directory} is at feature level {active}, without the fixes and features of {newest}; "
-                f"`matchengine cluster upgrade --addresses {addresses}` raises it, "
-                "and earlier versions then cannot open it"
-            )
-            self._on_event(VenueEvent("warning", text))
 
     async def _first_symbol(self, addresses: Sequence[str]) -> str:
         symbols = [each.symbol for each in self.file.instruments]

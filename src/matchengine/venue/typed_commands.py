@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from matchengine.exchange import levels
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES, Attributes, CommandRecord, Conditions, pack_batch
 from matchengine.exchange.decimals import parse_budget, parse_price, parse_quantity
@@ -47,9 +46,6 @@ from matchengine.venue.typed_futures import packed_amount, packed_position_side,
 
 #: The latest instrument with a symbol, also if it is delisted.
 type FindInstrument = Callable[[str], Instrument | None]
-
-#: From this machine level on, all nodes take the packed batches of gateways.
-PACKING_GATEWAYS: Final = 7
 
 #: FIX's numbers, but for DAY: 0 is the default of a message.
 _TIMES_IN_FORCE: Final = {
@@ -378,11 +374,6 @@ def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
     if command.HasField("futures"):
         record = replace(record, futures=packed_terms(command.futures))
     return _with_conditions(record, command, batch) if command.HasField("conditions") else record
-
-
-def level_of_conditions(given: pb.Conditions) -> int:
-    """The machine level that a command with these conditions needs."""
-    return levels.OPEN_ORDER_LIMITS if any(_limits_of(given)) else levels.CONDITIONS
 
 
 def _with_conditions(record: CommandRecord, command: pb.Command, batch: _Batch) -> CommandRecord:

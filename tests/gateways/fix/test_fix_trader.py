@@ -159,12 +159,10 @@ async def test_what_a_trading_client_has_read_goes_to_the_log_with_its_orders(tr
     assert trader._must_store.is_set()
 
 
-@pytest.mark.parametrize(("cluster", "began"), [(0, 0), (7, START + 1)])
-async def test_the_time_of_a_reset_is_stored_if_the_level_allows_it(trader, log, cluster, began):
-    log.stored.cluster = cluster
+async def test_the_time_of_a_reset_is_stored(trader, log):
     say(trader, "A", 1, (98, 0), (108, 30), (141, "Y"))
     await trader.store()
-    assert (log.stored.next_in, log.stored.began) == (2, began)
+    assert (log.stored.next_in, log.stored.began) == (2, START + 1)
 
 
 def sent_since(trader, kind):

@@ -18,7 +18,6 @@ from matchengine.gateways.web.server.operations import public_call
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.spot.operations import OPERATIONS
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange_reads import only_requested
 
 
 def followed(feed, *streams):
@@ -70,13 +69,13 @@ class Markets:
         self.gateway.market_data.forget()  # so that its charts read this history
         self.feed = AllMarketsFeed(self, self.gateway.market_data.history, self.gateway.server.read_each, clock)
 
-    async def instruments(self, *, with_sequences=False, **filters):
+    async def instruments(self, *, with_sequences=False, listed_only=False, symbol=""):
         self.reads["instruments"] += 1
-        found = pb.InstrumentsResponse(
-            instruments=[pb.Instrument(symbol=symbol, delisted=symbol in self.delisted) for symbol in self.of],
-            sequences=[len(each.trades) for each in self.of.values() if with_sequences],
+        names = [name for name in self.of if symbol in ("", name) and not (listed_only and name in self.delisted)]
+        return pb.InstrumentsResponse(
+            instruments=[pb.Instrument(symbol=name, delisted=name in self.delisted) for name in names],
+            sequences=[len(self.of[name].trades) for name in names if with_sequences],
         )
-        return only_requested(found, pb.InstrumentsRequest(**filters))
 
     def __getattr__(self, method):
         def read(symbol, *arguments, **options):

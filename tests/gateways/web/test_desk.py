@@ -116,7 +116,6 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
         "add asset ACME with 0 decimals",
         "list instrument ACME with tick 0.01 and lot 1, to trade ACME for USD, with fees to account 99",
         "set rules of ACME: positions 1, maker fee 1000, taker fee 2000",
-        "let ACME trade ACME for USD, with fees to account 99",
         "deposit 5000.00 USD in account 1",
         "deposit 5000.00 USD in account 1 (no effect)",
         "deposit 7.00 USD in account 1 (no effect)",

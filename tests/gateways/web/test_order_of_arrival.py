@@ -54,7 +54,7 @@ async def test_an_order_that_is_sent_again_after_a_step_of_the_leaders_clock_kee
 
 
 @pytest.mark.ci
-async def test_the_first_order_of_a_gateway_does_not_wait_for_the_level(monkeypatch):
+async def test_the_first_order_of_a_gateway_keeps_its_place(monkeypatch):
     async with market() as (first, _), another_gateway(first.directory, first.node, kind=Bot) as bot:
         # The first batch is packed without the instrument, and so it is sent twice.
         assert await quote_and_cancel(bot, monkeypatch) == ["new_order", "new_order", "cancel"]

@@ -16,7 +16,7 @@ BOUGHT = {"quantity": "2", "bought": "2", "sold": "0", "cash": "-20"}
 
 
 class Nodes:
-    """Each account has bought 2 at 10 in each of these markets.  The nodes are of 0.8.0."""
+    """Each account has bought 2 at 10 in each of these markets."""
 
     account, cluster, pages = 1, ClusterIdentity(), staticmethod(ExchangeReader.pages)
 
@@ -54,8 +54,11 @@ class Nodes:
         return pb.InstrumentStatusResponse(instrument=listing, rules={"positions": True}, last_price=last)
 
     async def account_status(self):
-        old = {symbol: terms.get("was_delisted") for symbol, terms in self.markets.items()}
-        return pb.AccountResponse(positions=[{"symbol": each, "delisted": old[each], **BOUGHT} for each in old])
+        positions = [
+            {"symbol": each.symbol, "instrument": each.instrument, "delisted": each.delisted, **BOUGHT}
+            for each in map(self.listing, self.markets)
+        ]
+        return pb.AccountResponse(positions=positions)
 
     async def past_movements(self, **_query):
         raise GapError("no longer kept")
@@ -72,17 +75,15 @@ class Nodes:
 async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody(tmp_path):
     nodes = Nodes(
         A={"last": "11"},
-        B={"last": "15", "is_delisted": True, "was_delisted": True},
+        B={"last": "15", "is_delisted": True},
         C={},
-        D={"last": "99", "was_delisted": True},
         E={"last": "99", "fee_mode": pb.FEE_MODE_RECEIVED},
     )
     ranking = await Contest(nodes, [1], "", "USD", tmp_path / "keys").ranking()
     assert [row.profit for row in ranking.rows] == ["2"]
     assert ranking.left_out == [
-        "B: it was delisted, and the nodes are too old to tell its last price",
+        "B: it has no last price",
         "C: it has no last price",
-        "D: it was delisted, and the nodes are too old to tell its last price",
         "E: its fees in E are no longer in the journal",
         "earlier prices of A: they are no longer in the journal, so its mark is its last price",
     ]

@@ -14,7 +14,6 @@ from matchengine.replication.client.commands.command_queue import CommandQueue
 from matchengine.replication.client.nodes.read_queue import ReadQueue
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, ExchangeClient
-from matchengine.venue.client.reader import ExchangeReader
 from tiers import ci, nightly
 
 OLD_OCO = ACME | {"side": "SELL", "quantity": 1, "price": 110, "stopPrice": 80, "limitClientOrderId": "profit"}
@@ -125,7 +124,7 @@ async def test_public_market_data_needs_no_round_trip(trips):
         assert await least_trips(trips, requests) == dict.fromkeys(PUBLIC, 0)
 
 
-async def test_an_account_is_one_read_and_the_same_from_a_node_without_overviews(trips, monkeypatch):
+async def test_an_account_is_one_read(trips):
     file = 'extends = "binance"\naccounts.alice.funds = { USDT = "1000" }'
     async with Venue(file) as venue:
         key = venue.keys["alice"]
@@ -142,6 +141,3 @@ async def test_an_account_is_one_read_and_the_same_from_a_node_without_overviews
         methods = [read[1].rpartition("/")[2] for trip in trips if trip != "command" for read in trip]
         assert [each for each in methods if each != "Assets"] == ["Account"]  # the gateway's probes read the assets
         assert (found["takerCommission"], found["updateTime"] > 0) == (10, True)
-        read = ExchangeReader.account_status
-        monkeypatch.setattr(ExchangeReader, "account_status", lambda reader, **_unknown: read(reader))
-        assert await account() == found

@@ -205,7 +205,7 @@ async def test_a_query_needs_no_session(memory_cluster):
 async def test_the_first_order_with_a_window_waits_for_the_leaders_clock(exchange_cluster):
     async with exchange_cluster(1) as cluster, closing(ExchangeClient(address(cluster), recv_window_s=9)) as client:
         assert (await client.cancel(1))[0].exec_type == "9"
-        assert client._wire.leader_clock.is_known
+        assert client._wire.leader_clock._ahead_ns is not None
 
 
 async def test_a_close_ends_the_first_calls_and_is_final():

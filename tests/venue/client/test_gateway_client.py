@@ -15,8 +15,6 @@ from matchengine.errors import (
 )
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
-from matchengine.replication.contracts.levels import OWNED_KEYS
-from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
@@ -40,9 +38,7 @@ EXECUTED = [7]
 def response(*statuses, of=(), **fields):
     """It has a report ``of`` each of these accounts."""
     reports = [pb.Report(exec_type="r", account=account, command=place) for place, account in enumerate(of)]
-    return pb.SubmitResponse(
-        status=OK, statuses=bytes(statuses), **{"reports": reports, "finds_second_keys": True} | fields
-    )
+    return pb.SubmitResponse(status=OK, statuses=bytes(statuses), **{"reports": reports} | fields)
 
 
 DONE = response(of=[7])
@@ -67,8 +63,6 @@ class Leader:
     """Stands for the session of its ``client``, and holds the batches ``in_flight`` until the test answers."""
 
     streams = 1
-    has_deadlines = True
-    library_level = OWNED_KEYS
 
     def __init__(self):
         self.session = self
@@ -80,14 +74,13 @@ class Leader:
         self.client = GatewayClient("127.0.0.1:1", cluster=self.identity, timeout_s=600)
 
     async def open(self):
-        if self.has_deadlines:
-            self.client._wire.leader_clock.observe(0, 0, 0)
+        self.client._wire.leader_clock.observe(0, 0, 0)
 
     async def close(self):
         pass
 
     async def ask_leader(self, _ask):
-        return StatusResponse(active_levels={"library": self.library_level, "machine": NEWEST_LEVEL})
+        return StatusResponse(active_levels={"machine": NEWEST_LEVEL})
 
     async def submit(self, timed, take, **_options):
         future = asyncio.get_running_loop().create_future()
@@ -136,8 +129,7 @@ async def leader(monkeypatch):
 #: The terms of a request, the response to each of its attempts, and its outcome.
 RULES = {
     "an outdated batch is sent again": ({}, [OUTDATED, DONE], EXECUTED),
-    "also one that an old leader calls malformed": ({}, [response(reports=MALFORMED, listing={}), DONE], EXECUTED),
-    "another malformed batch tells nothing": ({}, [response(reports=MALFORMED)], OutcomeLostError),
+    "a malformed batch tells nothing": ({}, [response(reports=MALFORMED)], OutcomeLostError),
     "refused, if each attempt was": ({}, [OUTDATED, REFUSED, REFUSED], RefusedError),
     "a refusal leaves an earlier attempt open": ({}, [LOST, REFUSED], OutcomeLostError),
     "so does an outdated batch": ({}, [LOST, OUTDATED, REFUSED], OutcomeLostError),
@@ -171,32 +163,6 @@ RULES = {
 @pytest.mark.parametrize(("terms", "rounds", "expected"), RULES.values(), ids=RULES)
 async def test_the_outcome_of_a_request(leader, terms, rounds, expected):
     assert await leader.outcome_after(rounds, **terms) == expected
-
-
-async def test_a_cluster_without_keys_gets_no_second_attempt(leader):
-    leader.identity.id = ""
-    assert await leader.outcome_after([LOST]) is OutcomeLostError
-
-
-async def test_a_cluster_without_deadlines_gets_no_late_request(leader):
-    leader.has_deadlines = False
-    assert await leader.outcome_after([], window=ENDED) is DeadlineError
-
-
-async def test_a_cluster_without_owned_keys_gets_the_second_key(leader):
-    leader.has_deadlines = False
-    leader.library_level = OWNED_KEYS - 1
-    request = leader.ask()
-    await leader.answer(response(of=[8]))
-    (batch,) = await leader.answer(DONE)
-    assert (batch.key.name, outcome(request)) == (second_name(KEY.name, 7), EXECUTED)
-
-
-async def test_a_leader_that_overlooks_second_keys_gets_no_key_in_a_table(leader):
-    leader.ask()
-    await leader.answer(response(outdated=True, finds_second_keys=False))
-    (batch,) = await leader.answer(DONE)
-    assert batch.key == KEY
 
 
 async def test_a_refusal_does_not_speak_for_an_earlier_leader(leader):
@@ -316,9 +282,9 @@ async def test_a_backlog_of_repetitions_gets_its_first_responses_in_one_round(le
 
 @pytest.mark.parametrize(("has_stream_answered", "batches"), [(False, 1), (True, MAX_MESSAGES)])
 async def test_the_new_batches_of_a_round_fit_one_message(leader, has_stream_answered, batches):
-    leader.has_deadlines = False
     leader.driver.has_stream_answered = has_stream_answered
-    requests = [leader.ask() for _ in range(batches + 1)]
+    # Requests with a key and without one cannot share a batch.
+    requests = [leader.ask(key=KEY if number % 2 else None) for number in range(batches + 1)]
     await leader.answer(*[DONE] * batches)
     await leader.answer(DONE)
     assert outcome(requests[-1]) == EXECUTED

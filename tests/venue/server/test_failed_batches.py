@@ -7,11 +7,12 @@ import pytest
 
 from async_waiting import until
 from gateway_orders import new_key, session_of
+from lone_requests import send_each_request_alone
 from matchengine import NoLeaderError, RefusedError, SessionExpiredError, StoppedError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client import older_levels, request_batches
+from matchengine.venue.client import request_batches
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.lost_outcomes import OutcomeLostError
@@ -150,7 +151,7 @@ async def test_after_the_end_of_the_session_only_an_order_with_a_key_is_sent_aga
 
 
 async def test_an_order_that_has_failed_behind_many_batches_is_never_sent(venue, arrivals, monkeypatch):
-    monkeypatch.setattr(older_levels, "has_tables", lambda *_, **__: False)
+    send_each_request_alone(monkeypatch)
     async with venue() as (gateway, node):
         node.engine.hold = True
         sending = [gateway.execute([], key=new_key(number)) for number in range(MAX_MESSAGES)]

@@ -15,7 +15,7 @@ from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.client.gateway_client import GatewayClient
-from matchengine.venue.client.order_wire import TimedBatch, typed_request
+from matchengine.venue.client.order_wire import TimedBatch
 from matchengine.venue.server import exchange_services, order_entry
 from matchengine.venue.typed_commands import pack_commands
 
@@ -121,7 +121,7 @@ async def test_a_key_belongs_to_the_account_of_the_first_command(venue):
         firsts = [await gateway.execute([command], key=key) for command in commands]
         assert [reports[0].account for reports in firsts] == accounts
         for command, first in zip(commands, firsts, strict=True):
-            again = await operator.apply(TimedBatch(typed_request([command], key=key), [None]))
+            again = await operator.apply(TimedBatch(pb.SubmitRequest(commands=[command], key=key), [None]))
             add_log_position(again)
             await operator._complete(again.reports, [command])
             assert again.reports == [row.message() for row in first]

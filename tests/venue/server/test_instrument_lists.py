@@ -5,7 +5,6 @@ import pytest
 from matchengine.exchange.types import Listing
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import request_batches
-from matchengine.venue.client.exchange_reads import only_requested
 from matchengine.venue.server import instrument_lists, market_data
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.server.instrument_status import wire_instrument
@@ -28,16 +27,14 @@ def engine(exchange_node):
     ("symbol", "listed_only", "numbers"),
     [("", False, [1, 2, 3, 4, 5]), ("", True, [1, 4]), ("B", False, [2, 4]), ("B", True, [4]), ("C", True, [])],
 )
-async def test_a_node_and_the_client_of_an_older_node_filter_alike(
-    exchange_node, monkeypatch, symbol, listed_only, numbers
-):
+async def test_a_node_filters_the_instruments(exchange_node, monkeypatch, symbol, listed_only, numbers):
     monkeypatch.setattr(market_data, "_FEW_INSTRUMENTS", 2)
     monkeypatch.setattr(market_data, "_DEFINITIONS_PER_TURN", 2)
     service = market_data.MarketDataService(exchange_node)
     request = pb.InstrumentsRequest(symbol=symbol, listed_only=listed_only, with_sequences=True)
     found = await service.Instruments(request, None)
     assert [each.instrument for each in found.instruments] == numbers
-    assert only_requested(await service.Instruments(pb.InstrumentsRequest(with_sequences=True), None), request) == found
+    assert len(found.sequences) == len(numbers)
 
 
 def test_a_new_gateway_learns_only_the_listed_and_the_latest_instruments(engine, monkeypatch):

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from lone_requests import send_each_request_alone
 from matchengine import BUY, SELL, BusyError, ExchangeClient
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
@@ -117,7 +118,8 @@ async def test_a_lone_caller_has_room_for_5000_orders_a_second_that_all_trade(ve
 
 @pytest.mark.parametrize("is_batched", [True, False])
 async def test_a_heavy_account_exhausts_only_its_own_share_and_only_for_a_while(venue, monkeypatch, is_batched):
-    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    if not is_batched:
+        send_each_request_alone(monkeypatch)
     async with venue() as here:
         ordered = await here.order("first")
         kept_key = new_key()
@@ -207,7 +209,8 @@ async def test_a_web_client_above_its_share_gets_too_many_requests(venue):
 
 @pytest.mark.parametrize("is_batched", [True, False])
 async def test_a_key_that_the_leader_renames_counts_against_its_caller(venue, monkeypatch, is_batched):
-    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    if not is_batched:
+        send_each_request_alone(monkeypatch)
     key = new_key()
     key.name = (b"\xffown" + key.name)[:KEY_BYTES]  # as if it were another caller's request id
     async with venue() as here:
@@ -251,7 +254,8 @@ async def test_ten_heavy_accounts_stop_no_light_account(venue):
 
 @pytest.mark.parametrize("is_batched", [True, False])
 async def test_an_operator_can_click_at_a_gateway_that_has_used_its_share(venue, monkeypatch, is_batched):
-    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    if not is_batched:
+        send_each_request_alone(monkeypatch)
     async with venue() as here:
         for account in range(10, 30):
             await here.flood(account)
@@ -299,7 +303,8 @@ def cancel(account, cl_ord_id=9):
 @pytest.mark.parametrize("is_batched", [True, False])
 @pytest.mark.parametrize("flooding", [[HEAVY], [HEAVY, *range(10, 30)]], ids=["the account", "its gateway too"])
 async def test_an_account_above_its_share_cancels_exactly_once(venue, monkeypatch, is_batched, flooding):
-    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    if not is_batched:
+        send_each_request_alone(monkeypatch)
     async with venue() as here:
         await here.rest(HEAVY)
         for account in flooding:
@@ -321,7 +326,8 @@ async def test_an_account_above_its_share_cancels_exactly_once(venue, monkeypatc
 
 @pytest.mark.parametrize("is_batched", [True, False])
 async def test_a_flood_of_cancels_stops_no_other_account_and_displaces_nothing(venue, monkeypatch, is_batched):
-    monkeypatch.setattr(GatewayClient, "_has_tables", lambda _: is_batched)
+    if not is_batched:
+        send_each_request_alone(monkeypatch)
     async with venue() as here:
         await here.flood(HEAVY)
         for _ in range(100):

@@ -113,7 +113,7 @@ class FixGateway:
     async def run(self) -> None:
         """Serve clients whenever there is a cluster.
 
-        Raises NodeTooOldError if its nodes are too old, RefusedError if its feature level is too low, and
+        Raises NodeTooOldError if its nodes are too old, RefusedError if they refuse the gateway, and
         WrongClusterError if the addresses lead to several clusters at the start.
         """
         try:
@@ -263,7 +263,8 @@ class FixGateway:
         host, port = parse_address(self._config.address)
         async with self._tasks as tasks:
             working = [tasks.create_task(log.run())]
-            await log.require_level(has_schedules=any(each.schedule for each in self._config.sessions.values()))
+            # This waits for a leader, and shows whether the gateway may keep sessions at all.
+            await log.read("probe")
             working += [tasks.create_task(all_reports.run()), tasks.create_task(self._tick())]
             # Not earlier: a client that cannot connect tries its next gateway.
             try:

@@ -197,8 +197,6 @@ class FixTrader:
         if len(self._waiting) > self._executing:
             new = (message.number for message in self._of_this_numbering(self._executing) if not message.is_known)
             next_in = next(new, next_in)
-        # Both fields need the same feature level.
-        can_be_dated = stored.began or stored.cluster
         return pb.GatewaySession(
             name=stored.name,
             epoch=stored.epoch,
@@ -206,7 +204,7 @@ class FixTrader:
             next_out=session.next_out + _RESERVE * session.is_connected,
             answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
             reported=read.reported,
-            began=max(stored.began, session.since) if can_be_dated else 0,
+            began=max(stored.began, session.since),
             cluster=stored.cluster,
         )
 

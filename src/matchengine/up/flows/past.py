@@ -71,7 +71,7 @@ async def found_in_the_past(
         await node.start()
         stack.push_async_callback(node.stop)
         stack.callback(asyncio.create_task(_tell_progress(clock, end_ns, on_event)).cancel)
-        # A session opens only after the entry that sets the feature level, which `declare` reads.
+        # A session opens only after the entry that founds the cluster, which `declare` must not read earlier.
         async with ExchangeClient(founder.address, name="past"):
             await declare()
         clock.add(ExchangeTimer(node))

@@ -216,10 +216,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set("SetGrants", request, f"accounts of trader {trader}")
 
     async def change_gateway_sessions(self, changes: Sequence[pb.GatewaySessionChange]) -> list[pb.GatewaySession]:
-        """Change sessions between gateways and their clients, and return each session's state after its change.
-
-        Raises RefusedError if the cluster's feature level is too low.
-        """
+        """Change sessions between gateways and their clients, and return each session's state after its change."""
         request = pb.ChangeGatewaySessionsRequest(changes=changes)
         response = await self._unary_call("ChangeGatewaySessions", request, "sessions of gateways may still change")
         return list(response.sessions)

@@ -250,7 +250,7 @@ class ReportArguments(PageArguments, total=False):
     first_order_id: int
     #: Only fills from this trade id on.
     first_trade_id: int
-    #: Only orders with a lower id, for paging backwards.  Nodes up to 0.8.0 ignore this.
+    #: Only orders with a lower id, for paging backwards.
     before_order_id: int
     #: Only fills.
     executions: bool

@@ -106,8 +106,8 @@ class FuturesClient(AdministrationClient):
     async def set_mark(self, symbol: str, price: DecimalValue, *, replacing: DecimalValue = "") -> None:
         """Pin a contract's mark price, or with ``""`` let it follow the last price; raises RefusedError if invalid.
 
-        From machine level 11 on, a pin at another price than ``replacing`` stays.  So a program that feeds marks does
-        not overwrite an operator's pin.  That raises no error: read the contract to see which mark is pinned.
+        A pin at another price than ``replacing`` stays.  So a program that feeds marks does not overwrite an
+        operator's pin.  That raises no error: read the contract to see which mark is pinned.
         """
         request = futures_pb2.SetRatesRequest(
             symbol=symbol, mark_price=decimal_text("price", price), replaced_mark=decimal_text("replacing", replacing)

@@ -11,7 +11,7 @@ from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import PARSERS
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.levels import NEWEST_LEVEL, OPEN_ORDER_LIMITS
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
@@ -23,7 +23,7 @@ from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.tick_table import TickTable
-from matchengine.venue.typed_commands import level_of_conditions, pack_commands
+from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
 
 _STOPS: Final = (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
@@ -64,7 +64,7 @@ async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatu
 async def exceeded_limit(reader: ExchangeReader, command: pb.Command) -> str:
     """The reason for which the exchange would reject a new order for its limits of open orders; or ``""``."""
     wanted, order = command.conditions, command.new_order
-    if level_of_conditions(wanted) < OPEN_ORDER_LIMITS:
+    if not (wanted.max_orders or wanted.max_stop_orders or wanted.max_oco_pairs):
         return ""
     pages = reader.order_pages(packed=True)
     present = [row async for page in pages for row in open_rows(page) if row.symbol == order.symbol]

@@ -59,11 +59,6 @@ class LeaderClock:
     def __init__(self) -> None:
         self._ahead_ns: int | None = None
 
-    @property
-    def is_known(self) -> bool:
-        """Whether a leader has told its time, which it does only if the cluster enforces deadlines."""
-        return self._ahead_ns is not None
-
     def observe(self, sent_ns: int, leader_ns: int, received_ns: int) -> None:
         """The leader's clock showed ``leader_ns`` at some moment between two times of the monotonic clock."""
         least_ns = leader_ns - received_ns

@@ -3,16 +3,12 @@
 import asyncio
 from types import SimpleNamespace
 
-import grpc
 import pytest
 
 from matchengine.gateways.web.futures.listen_keys import ListenKeys
 from matchengine.gateways.web.server.keys import KeyFile, issue_key, remove_key
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.testing import Venue
-from matchengine.venue.client.gateway_reader import GatewayReader
 from matchengine.venue.server import leases
-from matchengine.venue.server.futures import FuturesService
 
 
 class Site:
@@ -107,16 +103,3 @@ def test_a_caller_displaces_only_its_own_leases(monkeypatch):
     assert [node.merge("", name, b"") for name in (b"a", b"b", b"c")] == [b"kept", b"", b"kept"]
     with pytest.raises(InvalidArgumentError, match="value: 65"):
         node.merge("", b"a", bytes(65))
-
-
-def test_with_older_nodes_a_gateway_keeps_its_own_lease(monkeypatch):
-    async def unknown(_service, _request, context):
-        await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
-
-    async def share(address):
-        async with GatewayReader(address) as reader:
-            return [await reader.share_lease(b"name", value) for value in (b"2", b"1")]
-
-    monkeypatch.setattr(FuturesService, "ShareLease", unknown)
-    with Venue() as venue:
-        assert asyncio.run(share(venue.address)) == [b"2", b"1"]

@@ -7,7 +7,7 @@ import { answer, byId, requests, sockets, turns } from "./browser.mjs";
 
 const PAGE = process.env.PAGE;
 const { Market } = await import(`${PAGE}/market.js`);
-const { RequestError, Signer, Socket, cluster } = await import(`${PAGE}/api.js`);
+const { RequestError, Signer, Socket } = await import(`${PAGE}/api.js`);
 const { grouped, product, profitOf, readingsOf, shareOf, trimmed } = await import(`${PAGE}/figures.js`);
 const { Source } = await import(`${PAGE}/freshness.js`);
 const { Lists } = await import(`${PAGE}/lists.js`);
@@ -178,7 +178,7 @@ test("a second click while an order is in flight is not another order", async ()
   const told = submit("order-form", { quantity: "5", price: "99.00" });
   submit("order-form");
   await tellTime();
-  assert.equal(await answer("order", { code: -1007, msg: "Timeout" }, 503), 1);
+  assert.equal(await answer("order", { code: -1021 }, 400), 1);
   assert.match(told.textContent, /may have been placed/);
   submit("order-form");
   await tellTime();
@@ -188,7 +188,6 @@ test("a second click while an order is in flight is not another order", async ()
 
 test("an order is repeated with the same bytes until its outcome is known", async (context) => {
   const pass = clockOf(context);
-  cluster.executesOnce = true;
   const busy = [[{ code: -1007 }, 408], [{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
   for (const [last, status, words] of [
     [PLACED, 200, /^Order 3/],

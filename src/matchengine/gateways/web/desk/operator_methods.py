@@ -31,7 +31,7 @@ from matchengine.venue.client.arguments import PhaseName, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.fee_warnings import collect_fee_warnings
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
-from matchengine.venue.client.new_listings import begin_listing
+from matchengine.venue.client.new_listings import list_new_instrument
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
@@ -259,19 +259,18 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
         if is_complete:
             return {"text": f"done before: {text}"}
     async with _session(desk, call) as client:
-        if not is_listed and (reason := (await begin_listing(client, symbol, tick, lot, wanted)).reason):
+        if not is_listed and (reason := (await list_new_instrument(client, symbol, tick, lot, wanted)).reason):
             raise RefusedError(f"{reason}: {explain_listing(symbol, reason) or 'the exchange has refused it'}")
         try:
             with collect_fee_warnings() as warnings:
                 await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
-                await client.set_assets(symbol, **wanted)
+                if is_listed:
+                    await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
                 await client.set_rules(
                     symbol, positions=rules.positions, maker_fee=rules.maker_fee, taker_fee=rules.taker_fee
                 )
-            else:
-                await client.delist_instrument(symbol)  # it would trade without funds
             raise
     await desk.market_data.symbols()  # so that the next request finds it
     return {"text": ". ".join([text, *warnings.values()])}

@@ -54,7 +54,7 @@ def _contract_row(status: pb.InstrumentStatusResponse, contract: Contract) -> di
 
 
 async def _contracts(desk: Desk) -> list[Contract]:
-    # Without a contract, the nodes may be too old to know the question.
+    # A venue without contracts can save the read.
     if not desk.market_data.hidden:
         return []
     return [each for each in (await desk.server.reader.contracts()).contracts if is_perpetual(each.instrument)]

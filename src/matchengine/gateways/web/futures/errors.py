@@ -12,7 +12,6 @@ type Errors = Mapping[str, tuple[int, str]]
 BELOW_MIN_PRICE: Final = (-4013, "Price less than min price.")
 ABOVE_MAX_QUANTITY: Final = (-4005, "Quantity greater than max quantity.")
 POST_ONLY_CODE: Final = -5022
-NO_TIMER_CODE: Final = -1020
 _ABOVE_MAX_PRICE: Final = (-4002, "Price greater than max price.")
 _TOO_PRECISE: Final = (-1111, "Precision is over the maximum defined for this asset.")
 _BEYOND_BRACKET: Final = (-2027, "Exceeded the maximum allowable position at current leverage.")
@@ -72,7 +71,6 @@ OF_AMENDMENTS: Final[Errors] = {
     "UNKNOWN_ORDER": api_errors.NO_SUCH_ORDER,
     "NOT_IN_THIS_PHASE": (-5024, "Symbol is not in trading status. Order amendment is not permitted."),
 }
-OF_COUNTDOWNS: Final[Errors] = {"TERMS_NOT_ALLOWED": (NO_TIMER_CODE, "This operation is not supported.")}
 OF_LEVERAGE: Final[Errors] = {
     "INVALID_LEVERAGE": (-4028, "Leverage %s is not valid"),
     "INSUFFICIENT_MARGIN": (-2028, "Leverage is smaller than permitted: insufficient margin balance."),

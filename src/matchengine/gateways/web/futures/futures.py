@@ -67,7 +67,7 @@ class Futures:
         if name:
             symbol = await self.market_data.listed(name)
             return [*(await self.server.reader.contracts(symbol, with_fundings=with_fundings)).contracts]
-        # Clients ask at their start, also at nodes that are too old to know the question.
+        # Clients ask at their start, also at a venue without contracts, which can save the read.
         if not await self.market_data.symbols():
             return []
         return [each for each in (await self.server.reader.contracts()).contracts if is_perpetual(each.instrument)]

@@ -37,9 +37,6 @@ export class RequestError extends Error {
 
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Whether the cluster is known to execute a repeated request once.  The list of its nodes tells. */
-export const cluster = { executesOnce: false };
-
 /** Parse JSON.  A field with an integer that a float would round, such as an order id of futures, becomes a string. */
 const parse = (text) => JSON.parse(text.replace(/("\w+":)(\d{16,})(?=[,}])/g, '$1"$2"'));
 
@@ -143,7 +140,7 @@ export class Signer {
         const isRefusal = error.status < 500 && error.status !== TIMED_OUT;
         if (isRefusal && !awaitsEarlierOutcome) throw error;
       }
-      if (!cluster.executesOnce || Date.now() > endMs) return null;
+      if (Date.now() > endMs) return null;
       onRepeat();
       await sleep(REPEAT_MS);
     }

@@ -1,6 +1,6 @@
 // The nodes of the cluster, and who has led it.
 
-import { Socket, cluster } from "./api.js";
+import { Socket } from "./api.js";
 import { byId, element, timeOf } from "./dom.js";
 import { Source } from "./freshness.js";
 import { showRates } from "./rates.js";
@@ -36,9 +36,8 @@ function tellSilence(error) {
   showRates(null);
 }
 
-function render({ nodes, mayFail, agree, hashIndex, leaders, totals, executesOnce }) {
+function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {
   source.succeed();
-  cluster.executesOnce ||= executesOnce;
   showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");
   byId("health").textContent = leader
