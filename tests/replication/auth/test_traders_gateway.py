@@ -16,14 +16,12 @@ from websockets.asyncio.client import connect
 from async_waiting import until
 from matchengine import SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.processes import free_addresses
-from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.keys import KeyFile, issue_key
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.gateways.web.serving import listen, serving
 from matchengine.replication.auth import expiry
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.sessions.keyed import second_name
 from matchengine.venue.client import request_batches
 from signed_requests import rest_request, signed_params
 from tiers import ci
@@ -120,24 +118,6 @@ async def test_orders_and_repetitions_take_effect_once_after_a_start_and_a_listi
             assert await in_one_batch(second, requests) == responses
             assert not (await market.operator.add_instrument(name, "1", "1")).reason
     assert await market.trade_count() == 6
-
-
-@pytest.mark.parametrize("strict", [None, StrictRules(orders_per_day=1)], ids=["passes", "would be refused"])
-async def test_an_order_that_was_executed_under_its_second_key_gets_its_first_response(market, strict):
-    first_key = Call.idempotency_key
-
-    def second_key(call, step):
-        key = first_key(call, step)
-        key.name = second_name(key.name, call.account)
-        return key
-
-    request = market.by_rest(1, "once")
-    async with market.gateway() as old, market.gateway(strict) as new:
-        with patch.object(Call, "idempotency_key", second_key):
-            response = await request(old)
-        assert (await market.sign("POST order", **RESTING)(new))["status"] == "NEW"
-        assert [await request(new), await request(new)] == [response] * 2
-    assert await market.trade_count() == 1
 
 
 def missing(_rows):

@@ -195,16 +195,9 @@ class FirstAnswers:
     def are_new(self, names: Sequence[bytes], made_times: Sequence[int]) -> bool:
         """Whether all these keys, of which there must be at least one, are certainly unused.
 
-        Second names are not checked here: the leader substitutes them before logging, with :meth:`names_in_use`.
+        Second names need no check: one is used only after its key, and a request of an evicted key is not new.
         """
         return min(made_times) > self.forgotten_ns and self.are_unknown(names)
-
-    def names_in_use(self, table: RequestTable) -> list[bytes]:
-        """The keys of a table, each replaced by its second name if an answer is kept under that name."""
-        seconds = list(map(second_name, table.keys, table.owners, strict=True))
-        if self._by_name.keys().isdisjoint(seconds):
-            return table.keys
-        return [second if second in self._by_name else name for name, second in zip(table.keys, seconds, strict=True)]
 
     def key_of(self, key: IdempotencyKey, owner: int | None) -> IdempotencyKey:
         """The key under which the answer to a command of this owner is kept, or will be."""
