@@ -28,7 +28,8 @@ NOT_EXPORTED = {
     # A node turns these into a status.
     *("IdleConnectionError", "NotFoundError", "OtherClusterError", "UnsupportedError"),
     # These stay inside a gateway.
-    *("AboveShareError", "ApiError", "KeyForgottenError", "LogonRefusedError", "OutcomeLostError"),
+    *("AboveShareError", "ApiError", "KeyForgottenError", "OutcomeLostError"),
+    *("LogonIgnoredError", "LogonRefusedError"),
     *("SessionLostError", "UnknownProfitError"),
     # These stay inside a command.
     *("AnswerError", "ImbalanceError", "NoAnswerError", "PositionMovedError", "TargetAwayError"),

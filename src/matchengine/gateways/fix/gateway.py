@@ -25,7 +25,7 @@ from matchengine.errors import (
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_client import FixClient, lost_exchange
 from matchengine.gateways.fix.link import FixLink
-from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
+from matchengine.gateways.fix.logon import logout_for
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.tags import Tag
@@ -329,8 +329,7 @@ class FixGateway:
             link.begin(client, await client.prepare(logon, link, link.trader if self._config.tls else ""))
         except RefusedError as error:
             self._requests.outcomes[DENIED if isinstance(error, ForbiddenError) else REJECTED] += 1
-            refusal = error if isinstance(error, LogonRefusedError) else LogonRefusedError(str(error))
-            link.refuse(f"{client.comp_id}: {error}", logout_for(logon, refusal, time.time_ns()))
+            link.refuse(f"{client.comp_id}: {error}", logout_for(logon, error, time.time_ns()))
         except Exception:
             link.abort()
             raise

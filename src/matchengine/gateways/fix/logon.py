@@ -15,22 +15,28 @@ from matchengine.gateways.fix.times import format_time, parse_time
 
 
 class LogonRefusedError(RefusedError):
-    """The client gets the text in a Logout that has ``number``, and counts in no session; with 0 it gets nothing."""
+    """The client gets the text in a Logout that has the MsgSeqNum ``number``, and counts in no session."""
 
     def __init__(self, text: str, number: int = 1) -> None:
         super().__init__(text)
         self.number = number
 
 
+class LogonIgnoredError(RefusedError):
+    """The connection ends without a Logout."""
+
+
 def check_logon(logon: Message, own_id: str, settings: SessionSettings, now: int) -> None:
-    """Raise LogonRefusedError unless a known client may log on now with this message."""
-    if logon.get(Tag.TargetCompID) != own_id:
+    """Raise LogonRefusedError or LogonIgnoredError unless a known client may log on now with this message."""
+    if (target := logon.get(Tag.TargetCompID)) != own_id:
         # FIX wants no answer to a message for another firm.
-        raise LogonRefusedError(f"TargetCompID(56) {logon.get(Tag.TargetCompID)[:40]!r} is not {own_id}", 0)
+        raise LogonIgnoredError(f"TargetCompID(56) {target[:40]!r} is not {own_id}")
     if fault := logon_fault(logon, DICTIONARY, now):
         raise LogonRefusedError(fault)
     # Both are compared, so that the time does not tell which one is wrong.
-    if not _has(logon, 553, settings.username) & _has(logon, 554, settings.password):
+    has_username = _has(logon, Tag.Username, settings.username)
+    has_password = _has(logon, Tag.Password, settings.password)
+    if not (has_username and has_password):
         raise LogonRefusedError("Username(553) or Password(554) is missing or wrong")
     if settings.schedule is None:
         return
@@ -46,11 +52,18 @@ def _has(logon: Message, tag: int, wanted: str) -> bool:
     return not wanted or compare_digest(logon.get(tag).encode(), wanted.encode())
 
 
-def logout_for(logon: Message, refusal: LogonRefusedError, now: int) -> bytes:
+def logout_for(logon: Message, refusal: RefusedError, now: int) -> bytes:
     """The answer to a refused Logon, in the client's version of FIX, because its library drops any other."""
-    if not refusal.number:
+    if isinstance(refusal, LogonIgnoredError):
         return b""
+    number = refusal.number if isinstance(refusal, LogonRefusedError) else 1
     # Before FIX 4.2, times have no milliseconds.
     sending_time = format_time(now).partition(".")[0]
-    header: Fields = [(49, logon.get(56)), (56, logon.get(49)), (34, refusal.number), (52, sending_time)]
-    return frame(LOGOUT, pack(header) + pack([(58, str(refusal))]), logon.begin)
+    fields: Fields = [
+        (Tag.SenderCompID, logon.get(Tag.TargetCompID)),
+        (Tag.TargetCompID, logon.get(Tag.SenderCompID)),
+        (Tag.MsgSeqNum, number),
+        (Tag.SendingTime, sending_time),
+        (Tag.Text, str(refusal)),
+    ]
+    return frame(LOGOUT, pack(fields), logon.begin)

@@ -52,6 +52,8 @@ class Tag:
     ExpireDate: Final = 432
     SecondaryExecID: Final = 527
     MassCancelRequestType: Final = 530
+    Username: Final = 553
+    Password: Final = 554
     TradeRequestID: Final = 568
     TradeRequestType: Final = 569
     TotNumTradeReports: Final = 748
