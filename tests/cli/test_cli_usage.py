@@ -48,7 +48,6 @@ CASES = [
     ("quote ACME hold 1", '"hold" for SIDE'),
     ("cluster status --addresses a:1,b:x", "addresses: 'b:x' is not of the form host:port"),
     ("cluster upgrade --level 1", "feature level: '1' is not LIBRARY.MACHINE"),
-    ("node --id a --data-dir d --feature-level 0.0", "feature_level: 0.0 is for nodes that found a cluster"),
     ("node --id a --data-dir d --bootstrap --feature-level x", "feature level: 'x' is not LIBRARY.MACHINE"),
     ("member add nodeB nowhere", "address: 'nowhere' is not of the form host:port"),
     ("session close", "session close: give either NUMBER or --name"),

@@ -1,9 +1,13 @@
 """Real nodes in the test's own process."""
 
+import contextlib
+from unittest import mock
+
 import pytest
 from anyio.from_thread import start_blocking_portal
 from backend_nodes import Nodes
 
+from matchengine.replication.contracts import levels
 from tiers import ci
 
 #: A node on HashiCorp Raft starts a process.
@@ -29,3 +33,15 @@ def portal():
     """An event loop on another thread, for nodes that a command calls: commands need the main thread."""
     with start_blocking_portal() as portal:
         yield portal
+
+
+@pytest.fixture
+def earlier_release():
+    """``with earlier_release(5) as settings``: a node with these settings writes its data at that library level."""
+
+    @contextlib.contextmanager
+    def at(level):
+        with mock.patch.object(levels, "MIN_LIBRARY_LEVEL", level):
+            yield {"feature_level": levels.Levels(level, 0)}
+
+    return at

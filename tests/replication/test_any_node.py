@@ -147,12 +147,13 @@ async def test_an_id_waits_for_the_first_feature_level(tmp_path):
         group = node._raft.group
         may_begin = asyncio.Event()
 
-        async def propose_late(envelope):
-            del group.propose_envelope
-            await may_begin.wait()
-            return await group.propose_envelope(envelope)
+        begin = group.feature_levels.begin
 
-        group.propose_envelope = lambda envelope: asyncio.create_task(propose_late(envelope))
+        def begin_late(propose):
+            waiting = asyncio.ensure_future(may_begin.wait())
+            begin(lambda *arguments: waiting.add_done_callback(lambda _: propose(*arguments)))
+
+        group.feature_levels.begin = begin_late
         await node.start()
         await cluster.leader()
         first = asyncio.create_task(node.apply("a", request_id="x"))

@@ -10,7 +10,6 @@ from library_nodes import Cluster, Words
 
 from matchengine import (
     BusyError,
-    Levels,
     Machine,
     MatchEngineError,
     RefusedError,
@@ -63,11 +62,11 @@ async def test_a_command_that_waits_for_the_feature_level_is_not_overtaken(clust
     await node.apply("a", request_id="first")
     waits = [node.snapshot]
 
-    async def require_level(*_, **__):
+    async def wait_begun():
         if waits:
             await waits.pop()()
 
-    monkeypatch.setattr("matchengine.replication.server.request_ids.require_level", require_level)
+    monkeypatch.setattr(node._raft.feature_levels, "wait_begun", wait_begun)
     assert await asyncio.gather(*(node.apply("a", request_id=name) for name in "xy")) == [2, 3]
 
 
@@ -119,7 +118,8 @@ async def test_a_result_that_is_too_large_to_keep_is_not_made_again(cluster):
 
 
 async def test_an_id_that_others_have_displaced_is_not_executed_again_within_its_time(cluster, monkeypatch):
-    node = await leader_of(cluster, Echo, bootstrap=True, feature_level=Levels(7, 0))  # its memory fills sooner
+    monkeypatch.setattr("matchengine.replication.sessions.machine.limits_at", lambda _: SessionLimits())  # less memory
+    node = await leader_of(cluster, Echo, bootstrap=True)
     await node.apply({}, request_id="victim")
     size = SessionLimits().first_answer_bytes - 100
     flood = SessionLimits().first_answers_bytes // size + 1
@@ -170,13 +170,6 @@ async def test_commands_continue_after_their_session_has_ended(cluster):
     await node._raft.propose_envelope(end_named_envelope("node"))
     assert len(node._raft.machine) == 0
     assert await asyncio.gather(*(node.apply("a") for _ in range(2000))) == list(range(2, 2002))
-
-
-async def test_a_level_without_keys_refuses_ids_and_executes_other_commands(cluster):
-    node = await leader_of(cluster, bootstrap=True, feature_level=Levels(0, 0))
-    with pytest.raises(RefusedError, match=r"request_id: this needs feature level 4\.0"):
-        await node.apply("a", request_id="x")
-    assert await node.apply("a") == 1
 
 
 async def test_a_query_raises_its_own_error_and_its_result_is_a_copy(cluster):

@@ -16,7 +16,6 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role, roles_for
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
@@ -173,11 +172,9 @@ def test_the_command_reports_where_a_revocation_does_not_hold(portal, tmp_path, 
         f"{other}  account 8, no trader",
     ]
     with portal.wrap_async_context_manager(Nodes(tmp_path)) as nodes:
-        address = portal.call(lambda: nodes.led(feature_level=Levels(3, 6), **of_exchange())).config.address
-        before = access(f"grant tom 7 --addresses {address}").err
-        assert run_here("cluster", "upgrade", "--addresses", address).code == 0
+        address = portal.call(lambda: nodes.led(**of_exchange())).config.address
+        access(f"grant tom 7 --addresses {address}")
         mistyped, after = [access(f"revoke {name} all --addresses {address}").err for name in ("TOM", "tom")]
-    assert "`matchengine cluster upgrade` raises the level" in before
     assert "trader TOM had none of these accounts" in mistyped
     assert "this cluster has no certificates" in after
     assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]

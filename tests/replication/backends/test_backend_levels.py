@@ -99,14 +99,14 @@ async def test_a_founder_that_is_stopped_before_it_leads_begins_at_its_newest_le
     assert await level_told(again) == NEW.machine
 
 
-async def test_a_later_start_raises_nothing_and_a_founder_can_be_held_lower(nodes, engine):
+async def test_a_later_start_raises_no_users_level_and_a_founder_can_be_held_lower(nodes, engine):
     node = await nodes.led("a", machine=program(), feature_level=Levels(0, 1))
     assert await level_told(node) == 1
     address = node.config.address
     await node.stop()
     again = await nodes.led("a", machine=program(), address=address)
     assert await level_told(again) == 1
-    assert again.feature_levels.active == Levels(0, 1)
+    assert again.feature_levels.active == Levels(NEW.library, 1)
     assert (await again.feature_levels.upgrade(None)).after == NEW
     assert await level_told(again) == NEW.machine
 
@@ -117,7 +117,7 @@ async def test_levels_rise_when_every_member_can_and_then_no_older_version_joins
     with pytest.raises(RefusedError, match=rf"b at {old.config.address} executes up to \d+\.2"):
         await leader.feature_levels.upgrade(NEW)
     done = await leader.feature_levels.upgrade(None)
-    assert (done.before, done.after) == (Levels(), Levels(NEW.library, 2))
+    assert (done.before, done.after) == (Levels(NEW.library, 0), Levels(NEW.library, 2))
     await old.wait_applied(done.index)
     assert old.feature_levels.active == done.after
     with pytest.raises(RefusedError, match=r"c at .* executes feature levels up to \d+\.1, and the cluster's is"):

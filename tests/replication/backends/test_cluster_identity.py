@@ -12,7 +12,6 @@ from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.contracts.failures import CLUSTER_KEY
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import service_channel
@@ -41,11 +40,13 @@ async def test_a_node_with_a_port_in_use_writes_nothing(nodes, engine, field):
 
 
 @pytest.mark.ci
-async def test_a_cluster_gets_its_identity_by_an_upgrade_and_a_new_member_learns_it(nodes, engine):
-    first = await nodes.led(machine=program(), feature_level=Levels(3, 0))
-    await first.barrier()
-    assert first.cluster_id == ""
-    await first.feature_levels.upgrade(None)
+async def test_a_cluster_gets_its_identity_by_an_upgrade_and_a_new_member_learns_it(nodes, engine, earlier_release):
+    with earlier_release(3) as settings:
+        old = await nodes.led(machine=program(), **settings)
+        await old.barrier()
+    assert old.cluster_id == ""
+    await old.stop()
+    first = await nodes.led(machine=program(), address=old.config.address)
     second = await nodes.join(first, "b", machine=program())
     assert await kept_identity(second) == await kept_identity(first) == first.cluster_id
 

@@ -1,17 +1,13 @@
 """``cluster status`` on real nodes that a recovery has split, at a level at which both halves keep one identity."""
 
-import pytest
 from backend_nodes import of_exchange
-from tests.replication.backends.test_lost_disks import Trio
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from matchengine.cli.cluster_verdict import verdict_of
-from matchengine.cli.exits import Exit
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.contracts.levels import Levels
 
 pytestmark = on_each_backend
 
@@ -46,23 +42,3 @@ async def peers_file_is_forgotten(trio):
     await trio.stop(name)
     await restart_alone(trio, name)
     return name
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("accident", [lost_nodes_return, peers_file_is_forgotten])
-async def test_the_status_fails_for_a_split_cluster_at_level_8(nodes, accident):
-    trio = Trio(nodes)
-    for name in "abc":
-        await trio.start(name, members=trio.addresses, feature_level=Levels(8, 0), **of_exchange())
-    await trio.settle()
-
-    async def is_healthy():
-        return (await verdict(trio)).code is Exit.OK
-
-    await until(is_healthy)
-    recovered = await accident(trio)
-    code, lines = await verdict(trio)
-    is_named = code is Exit.FAILED and "forgotten peers.json" in lines[-1]
-    # If the other two win a later term, the recovered node halts as diverged, which ends the split.
-    has_halted = (code, lines) == (Exit.DEGRADED, [f"voters that do not answer: {recovered}"])
-    assert is_named or has_halted, (code, lines)

@@ -22,6 +22,7 @@ from matchengine.replication.sessions import (
     SessionMachine,
     SessionStatus,
     commands_envelope,
+    compressed_envelope,
     decode_answer,
     open_envelope,
     raise_levels_envelope,
@@ -87,7 +88,8 @@ class Node:
             self.told[session, sequence] = outcome
 
         self.grouped_commands.propose(command, done)
-        return command.envelope()
+        is_large = len(payload) >= GROUP_LIMITS.large_bytes
+        return compressed_envelope(command) if is_large else command.envelope()
 
     def commit(self) -> None:
         data, done = self.in_flight.popleft()

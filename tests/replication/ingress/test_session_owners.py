@@ -4,7 +4,7 @@ import pytest
 from library_nodes import Words
 
 from matchengine.replication.admission.caller import CALLER
-from matchengine.replication.contracts.levels import SESSION_RULES, Levels
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine, SessionStatus, open_envelope, raise_levels_envelope
@@ -39,6 +39,6 @@ class Lagging:
     ],
 )
 async def test_a_session_that_is_not_applied_yet_is_judged_when_it_is(name, caller, status):
-    node = Lagging(raise_levels_envelope(Levels(SESSION_RULES, 0)), open_envelope(name, 77))
+    node = Lagging(raise_levels_envelope(Levels(NEWEST_LIBRARY_LEVEL, 0)), open_envelope(name, 77))
     CALLER.set(caller)
     assert await SessionRequests(node, node.machine).resume(77) is status

@@ -12,7 +12,7 @@ from backend_nodes import ALONE
 from library_nodes import TIMEOUT_S, back_up
 from tests.replication.conftest import on_each_backend
 
-from matchengine import Levels, Machine, MachineError, Node, NodeConfig, UnstorableStateError, migration, restore
+from matchengine import Machine, MachineError, Node, NodeConfig, UnstorableStateError, migration, restore
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.machines.differences import differences, misfits, replaced_types
 from matchengine.replication.machines.machine import codec_of
@@ -290,7 +290,7 @@ async def test_a_type_that_an_earlier_release_has_changed_can_be_renamed_and_the
         await answers(founder, till(renamed))
 
 
-async def test_below_level_6_classes_that_an_earlier_release_has_recorded_are_not_new(config, tmp_path):
+async def test_classes_that_a_release_below_level_6_has_recorded_are_not_new(config, tmp_path, earlier_release):
     class Add(msgspec.Struct):
         amount: int
 
@@ -301,7 +301,8 @@ async def test_below_level_6_classes_that_an_earlier_release_has_recorded_are_no
 
         return Adding
 
-    founder = config("a", bootstrap=True, feature_level=Levels(5, 0))
-    await answers(founder, adding(Add), Add(1))
+    with earlier_release(5) as settings:
+        founder = config("a", bootstrap=True, **settings)
+        await answers(founder, adding(Add), Add(1))
     record_as_an_earlier_release(tmp_path / "a", adding(Add), adding(Add | None))
     assert await answers(founder, adding(Add), Add(2)) == [2]

@@ -7,7 +7,7 @@ import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
-from matchengine import Entry, Levels, Machine, RejectedError, UnstorableStateError
+from matchengine import Entry, Machine, RejectedError, UnstorableStateError
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.forwarding import Forwarder
 from matchengine.replication.server.applied_commands import memory_for
@@ -102,7 +102,9 @@ def test_a_long_batch_pauses_and_the_program_may_change_a_class_meanwhile(change
 
     machine = SessionMachine(Shop())
     machine.time_commands(SimpleNamespace(is_over=lambda: machine.inner.executed == 64), CommandCosts(lambda: 0.0))
-    machine.apply([Entry(1, 1, data=raise_levels_envelope(Levels(7, 0))), Entry(2, 1, data=open_envelope("", 9))])
+    machine.apply(
+        [Entry(1, 1, data=raise_levels_envelope(machine.newest_levels)), Entry(2, 1, data=open_envelope("", 9))]
+    )
     payloads = [b"false"] * 99 + [b"true" if changes_its_class else b"false"]
     commands = [SessionCommand(9, sequence, 0, each) for sequence, each in enumerate(payloads, 1)]
     execution = machine.begin(Entry(3, 1, data=commands_envelope(commands)))

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 import pytest
 
-from matchengine import Levels, Machine
+from matchengine import Machine
 from matchengine.replication.backends.backup_classes import restore_typed, state_classes
 from matchengine.replication.sessions import SessionMachine
 
@@ -39,7 +39,7 @@ class Account:
 def sessions_of(kind, value=None):
     holder = msgspec.defstruct("Holder", [("field", kind, None)], bases=(Idle,), module=__name__)
     sessions = SessionMachine(holder(value))
-    sessions.levels = Levels(7, 0)
+    sessions.levels = sessions.newest_levels
     return sessions
 
 

@@ -20,7 +20,7 @@ import msgspec
 import pydantic
 import pytest
 
-from matchengine import Levels, Machine, UnstorableStateError, migration
+from matchengine import Machine, UnstorableStateError, migration
 from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT
 from matchengine.replication.sessions import SessionMachine
 from tiers import ci
@@ -182,11 +182,8 @@ def test_a_value_comes_back_exactly(kind, value):
         (datetime, MARCH.astimezone(ZoneInfo("UTC"))),
     ],
 )
-@pytest.mark.parametrize("level", [6, 7])
-def test_a_state_that_level_6_stores_gets_repairs_only_when_all_members_read_them(kind, value, level):
-    sessions = SessionMachine(holder(kind)(field=value))
-    sessions.levels = Levels(level, 0)
-    assert (b"$repairs" in b"".join(sessions.snapshot())) == (level == 7)
+def test_a_state_that_json_restores_only_by_value_gets_repairs(kind, value):
+    assert b"$repairs" in b"".join(SessionMachine(holder(kind)(field=value)).snapshot())
 
 
 class Greenwich(tzinfo):

@@ -258,7 +258,6 @@ def test_order_entry_is_for_nodes_of_an_exchange(tmp_path):
         ({"members": {"a": A, "b": A}}, "two nodes at one address"),
         ({"members": {"a": A, "": B}}, "members: '' is empty"),
         ({"members": {"a": A, "b": "somewhere"}}, "members: 'somewhere' is not of the form"),
-        ({"feature_level": Levels()}, r"feature_level: .*members or bootstrap"),
         ({"data_dir": 5}, "data_dir: 5 is not the path of a directory"),
         ({"data_dir": ""}, "data_dir: '' is not"),
     ],

@@ -15,7 +15,7 @@ from tests.integration.conftest import run_process
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
-from matchengine import DivergedError, Levels, Machine, MachineClient, MatchEngineError, RejectedError
+from matchengine import DivergedError, Machine, MachineClient, MatchEngineError, RejectedError
 from matchengine.replication.contracts.levels import MAJORITY_STATE
 from matchengine.replication.host import clock_watch, measurements, replica_check
 from matchengine.replication.raft.proposals import ChangeKind
@@ -225,17 +225,9 @@ async def test_a_large_state_is_compared_when_an_operator_has_asked_for_its_hash
     assert "have different states" in await last_words(wrong)
 
 
-async def test_below_the_level_a_replica_only_logs_and_at_the_level_it_stops(found, caplog):
-    cluster = await found(Till, Till, Skewed, feature_level=Levels(MAJORITY_STATE - 1, 0))
-    await send(cluster, "keep", "tell")
-    await survive_comparison(cluster.nodes.values())
-    await until(lambda: any("nodes c and a have different states" in text for text in differences(caplog)))
-    await at_leader(cluster, lambda leader: leader.upgrade())
-    assert "have different states" in await last_words(cluster.nodes["c"])
-
-
-async def test_what_may_differ_at_the_level_does_not_count_from_before_it_either(found):
-    cluster = await found(Till, Till, Skewed, feature_level=Levels(MAJORITY_STATE - 1, 0))
+async def test_results_of_entries_from_below_level_7_do_not_count(found, earlier_release):
+    with earlier_release(MAJORITY_STATE - 1) as settings:
+        cluster = await found(Till, Till, Skewed, **settings)
     await send(cluster, "reject")
     await at_leader(cluster, lambda leader: leader.upgrade())
     await send(cluster, "anything")

@@ -1,6 +1,5 @@
 """A node never reads stored commands or a snapshot as something else than they were."""
 
-import asyncio
 import dataclasses
 import enum
 from collections import deque
@@ -14,7 +13,7 @@ from backend_nodes import ALONE
 from library_nodes import back_up
 from tests.replication.conftest import on_each_backend
 
-from matchengine import Entry, Levels, Machine, MachineError, Node, NodeConfig, RefusedError, migration
+from matchengine import Entry, Machine, MachineError, Node, NodeConfig, RefusedError, migration
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DataDirError
 from matchengine.replication.backends.backup_restore import restore_backup
@@ -45,7 +44,6 @@ class Tree(msgspec.Struct):
     children: list[Tree]
 
 
-UNCHECKED = Levels(5, 0)
 Status, Inserted = enum.Enum("Status", "OPEN PAID"), enum.Enum("Status", "OPEN CANCELLED PAID")
 KEY, TTL = ("key", str), ("ttl", int, 0)
 Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [], tag=True)
@@ -144,10 +142,11 @@ async def test_a_text_is_not_read_as_bytes(run):
 
 
 @pytest.mark.ci
-async def test_without_a_record_wrong_classes_warn_and_do_not_lock_the_right_ones_out(run, tmp_path, caplog):
-    await run(machine(Put), Put("a"), feature_level=UNCHECKED)
+async def test_wrong_classes_for_an_old_log_warn_and_lock_no_right_ones_out(run, tmp_path, caplog, earlier_release):
+    with earlier_release(5) as settings:
+        await run(machine(Put), Put("a"), **settings)
     (tmp_path / "classes.json").unlink()
-    await run(machine(put(KEY, ("ttl", int))), feature_level=UNCHECKED)
+    await run(machine(put(KEY, ("ttl", int))))
     assert "missing required field `ttl`" in caplog.text
     assert (await run(machine(Put))).keys == ["a"]
 
@@ -273,24 +272,6 @@ async def test_data_from_a_node_with_other_classes_is_never_dropped_silently(run
 def alone(name, directory, **settings):
     (address,) = free_addresses(1)
     return NodeConfig(name, address, directory / name, timing=ALONE, **settings)
-
-
-async def test_below_level_6_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_again(tmp_path, caplog):
-    """The default is not an empty value, and the older version cannot know it."""
-    first = alone("a", tmp_path, bootstrap=True, trailing_entries=0, feature_level=UNCHECKED)
-    second = alone("b", tmp_path)
-    async with Node(first, machine(PutWithTtl, ("limit", int, 100))()) as leader:
-        async with leader.client(timeout_s=120) as client:
-            await client.apply(PutWithTtl("a"))
-        index = await leader.snapshot()
-        for _ in range(2):
-            async with Node(second, machine(Put)()) as node:
-                await leader.add_nonvoter("b", second.address)
-                while (status := await node.status()).applied_index < index:
-                    assert not status.is_shut_down
-                    await asyncio.sleep(0.01)
-                assert node.machine.keys == ["a"]
-    assert caplog.text.count("restored without Store.limit") == 2
 
 
 @pytest.mark.parametrize(

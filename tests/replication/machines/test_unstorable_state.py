@@ -10,9 +10,8 @@ from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from command_line import run_here
-from matchengine import Levels, Machine, SnapshotPolicy, UnstorableStateError, query
+from matchengine import Machine, SnapshotPolicy, UnstorableStateError, query
 from matchengine.replication.server.metrics import MetricsPage
-from tiers import ci
 
 OFTEN = SnapshotPolicy(entries=4)
 FIELD = ".note"
@@ -76,8 +75,7 @@ async def gauge(node):
 
 
 @on_each_backend
-@pytest.mark.parametrize("level", [None, *ci([Levels(0, 0)])], ids=str)
-async def test_the_node_serves_names_the_field_once_and_tries_again(single, settings, level, caplog):
+async def test_the_node_serves_names_the_field_once_and_tries_again(single, settings, caplog):
     async def has_snapshot():
         return (await node.status()).snapshot_index > last_without
 
@@ -85,7 +83,7 @@ async def test_the_node_serves_names_the_field_once_and_tries_again(single, sett
         return [each.getMessage() for each in caplog.records if each.name.endswith("snapshot_faults")]
 
     caplog.set_level(logging.WARNING)
-    [node] = await single.start(machine=Notes, bootstrap=True, snapshots=OFTEN, feature_level=level, **settings)
+    [node] = await single.start(machine=Notes, bootstrap=True, snapshots=OFTEN, **settings)
     async with node.client() as client:
         await client.apply("none")
         await apply_until(client, lambda: fault_of(node))

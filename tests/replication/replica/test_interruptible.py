@@ -8,7 +8,7 @@ from world import Result, World
 
 from matchengine.errors import BusyError, StoppedError, StorageError
 from matchengine.replication.contracts.backend import Failure, Settle
-from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, Levels
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.replication.raft.log import APPLY_BYTES, APPLY_ENTRIES
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, SnapshotMeta
 from matchengine.replication.replica import applier, snapshotter
@@ -148,7 +148,7 @@ def test_commands_that_do_much_together_give_the_thread_back_between_them(monkey
 def test_compressed_commands_hold_the_thread_for_at_most_a_mebibyte_of_expanded_bytes():
     """The core bounds a batch by the bytes of its entries, which is far too many commands if they shrink well."""
     room, command = Room(has_sessions=True), b"x" * (2**20 // 20)
-    room.put(1, raise_levels_envelope(Levels(COMPRESSED_COMMANDS, 0)), open_envelope("", 7))
+    room.put(1, raise_levels_envelope(Levels(NEWEST_LIBRARY_LEVEL, 0)), open_envelope("", 7))
     entries = [compressed_envelope(SessionCommand(7, n + 1, n, command)) for n in range(APPLY_ENTRIES)]
     assert sum(map(len, entries)) < APPLY_BYTES
     room.put(3, *entries)

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from matchengine import Entry, Levels, Machine
+from matchengine import Entry, Machine
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.step_timer import STEP_S, StepTimer
@@ -66,7 +66,13 @@ class Owner:
             on_more=lambda: setattr(self, "is_asked", True),
             timer=timer,
         )
-        self.apply([raise_levels_envelope(Levels(7, 0)), open_envelope("a", SESSION), open_envelope("b", OTHER)])
+        self.apply(
+            [
+                raise_levels_envelope(self.machine.newest_levels),
+                open_envelope("a", SESSION),
+                open_envelope("b", OTHER),
+            ]
+        )
 
     def now_s(self):
         return self.jobs.worked_s + self.idle_s

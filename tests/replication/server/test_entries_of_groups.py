@@ -1,20 +1,18 @@
-"""From library level 2 on, small commands of many clients share an entry, whichever way they come."""
+"""Small commands of many clients share an entry, whichever way they come."""
 
 import asyncio
 
 import grpc
 import pytest
 
-from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.sessions import EnvelopeKind, SessionCommand, close_envelope, raise_levels_envelope
+from matchengine.replication.sessions import EnvelopeKind, SessionCommand, close_envelope
 from matchengine.service import machine_services
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
 
 
-async def first_commands(node, channel, level, count):
+async def first_commands(node, channel, count):
     """The first commands of new sessions, all different, for a node that holds its proposals from now on."""
-    node.propose_envelope(raise_levels_envelope(Levels(level, 0)))
     sessions = [(await SessionsStub(channel).Open(pb.OpenSessionRequest())).session_id for _ in range(count)]
     node.engine.proposed.clear()
     node.engine.hold = True
@@ -44,7 +42,7 @@ async def put_in_flight(node, channel, request):
 
 async def test_unary_calls_and_streams_share_an_entry_and_each_command_gets_its_own_answer(node, serving):
     async with serving(node, machine_services) as channel:
-        requests = await first_commands(node, channel, 2, 5)
+        requests = await first_commands(node, channel, 5)
         machine, arrived = MachineStub(channel), arrival(node, 5)
         calls = [await put_in_flight(node, channel, requests[0]), machine.Apply(requests[1])]
         streams = [machine.ApplyStream(iter([request])) for request in requests[2:]]
@@ -65,7 +63,7 @@ async def test_unary_calls_and_streams_share_an_entry_and_each_command_gets_its_
 async def test_the_failure_of_an_entry_ends_the_call_of_each_of_its_commands(node, serving, transport_failure):
     error, code, _ = transport_failure
     async with serving(node, machine_services) as channel:
-        requests, arrived = await first_commands(node, channel, 2, 4), arrival(node, 4)
+        requests, arrived = await first_commands(node, channel, 4), arrival(node, 4)
         first = await put_in_flight(node, channel, requests[0])
         told = asyncio.gather(first, *map(MachineStub(channel).Apply, requests[1:]), return_exceptions=True)
         await arrived.wait()
@@ -77,7 +75,6 @@ async def test_the_failure_of_an_entry_ends_the_call_of_each_of_its_commands(nod
 
 @pytest.mark.parametrize("other", ["entry", "barrier"])
 async def test_nothing_that_is_proposed_later_overtakes_commands(node, other):
-    node.propose_envelope(raise_levels_envelope(Levels(2, 0)))
     node.engine.hold = True
     commands = [node.propose_command(SessionCommand(7, sequence, 0, b"1")) for sequence in range(1, 5)]
     before = len(node.engine.proposed)
@@ -88,13 +85,3 @@ async def test_nothing_that_is_proposed_later_overtakes_commands(node, other):
     assert [data[1] for data in node.engine.proposed[before:]][:1] == [EnvelopeKind.COMMANDS]
     node.engine.release()
     assert all(command.done() for command in commands)
-
-
-@pytest.mark.parametrize("level", [0, 1])
-async def test_below_level_2_every_command_has_an_entry_of_its_own(node, serving, level):
-    async with serving(node, machine_services) as channel:
-        requests = await first_commands(node, channel, level, 5)
-        told = asyncio.gather(*map(MachineStub(channel).Apply, requests))
-        await node.engine.wait_held(5)
-        node.engine.release()
-        assert max(int(answer.answer) for answer in await told) == 11111

@@ -4,28 +4,46 @@ import asyncio
 import contextlib
 
 import grpc
+import msgspec
 import pytest
 
+from async_waiting import until
 from matchengine.errors import NotLeaderError, RefusedError
 from matchengine.replication.contracts.backend import Outcome
-from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels, min_levels, newest_levels
 from matchengine.replication.host import feature_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
-from matchengine.replication.raft.types import Server, Suffrage
+from matchengine.replication.raft.types import Entry, Server, Suffrage
 from matchengine.replication.server.checks import require_level
-from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.sessions import (
+    ENVELOPE,
+    EnvelopeKind,
+    SessionMachine,
+    open_envelope,
+    raise_levels_envelope,
+)
 from matchengine.v1 import cluster_pb2
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, ClusterStub, add_ClusterServicer_to_server
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
-NEWEST = Levels(NEWEST_LIBRARY_LEVEL, 0)
+#: The program of these tests has a machine level of its own, which is not in force yet.
+ACTIVE = Levels(NEWEST_LIBRARY_LEVEL, 0)
+NEWEST = Levels(NEWEST_LIBRARY_LEVEL, 1)
 PRECONDITION = grpc.StatusCode.FAILED_PRECONDITION
 
 
-class Member(ClusterServicer):
-    """Announces ``newest``; None is what a version from before feature levels says."""
+@pytest.fixture
+def node(node):
+    node.machine.inner.newest_level = NEWEST.machine
+    node.machine.newest_levels = NEWEST
+    return node
 
-    def __init__(self, node_id, newest):
-        self.status = cluster_pb2.StatusResponse(id=node_id)
+
+class Member(ClusterServicer):
+    """Announces ``newest``; None is what a node without sessions says."""
+
+    def __init__(self, node_id, newest, hold=None):
+        self.status = cluster_pb2.StatusResponse(id=node_id, held_levels=hold and wire(hold))
         if newest is not None:
             self.status.newest_levels.CopyFrom(wire(newest))
         self.asked = asyncio.Event()
@@ -66,9 +84,9 @@ async def upgraded(channel, levels=None, *, dry_run=False):
 
 async def test_status_tells_both_levels(node, serving):
     async with serving(node) as channel:
-        node.machine.levels = Levels(0, 2)
         status = await ClusterStub(channel).Status(cluster_pb2.StatusRequest())
-        assert (status.active_levels, status.newest_levels) == (wire(Levels(0, 2)), wire(NEWEST))
+        assert (status.active_levels, status.newest_levels) == (wire(ACTIVE), wire(NEWEST))
+        assert not status.HasField("held_levels")
 
 
 async def test_a_machine_without_sessions_announces_none_and_has_none_to_raise(node, serving, failing):
@@ -86,16 +104,15 @@ async def test_the_level_rises_to_what_every_member_can_execute(node, serving):
     async with member(other) as second, serving(node) as channel:
         with_members(node, node2=second)
         done = await upgraded(channel, dry_run=True)
-        assert (done.before, done.after, done.index) == (wire(Levels()), wire(NEWEST), 0)
+        assert (done.before, done.after, done.index) == (wire(ACTIVE), wire(NEWEST), 0)
         assert node.engine.proposed == []
         done = await upgraded(channel)
-        assert (done.before, done.after, done.index) == (wire(Levels()), wire(NEWEST), node.engine.index)
+        assert (done.before, done.after, done.index) == (wire(ACTIVE), wire(NEWEST), node.engine.index)
         assert [(m.id, m.address, m.newest) for m in done.members] == [
             ("node1", "127.0.0.1:7001", wire(NEWEST)),
             ("node2", second, wire(Levels(NEWEST.library, 3))),
         ]
         assert node.machine.levels == NEWEST
-        other.status.newest_levels.machine = 0
         again = await upgraded(channel)
         assert (again.before, again.after, again.index) == (wire(NEWEST), wire(NEWEST), 0)
         assert len(node.engine.proposed) == 1
@@ -104,19 +121,21 @@ async def test_the_level_rises_to_what_every_member_can_execute(node, serving):
 @pytest.mark.parametrize(
     ("servicer", "words"),
     [
-        (lambda: Member("node2", Levels()), "executes up to 0.0"),
+        (lambda: Member("node2", ACTIVE), f"executes up to {ACTIVE}"),
         (lambda: Member("node2", None), "executes up to 0.0"),
         (lambda: None, "executes up to 0.0"),
         (lambda: Member("node9", NEWEST), "did not answer; node node9 is there"),
     ],
-    ids=["too old", "from before levels", "HashiCorp's", "another node"],
+    ids=["too old", "without sessions", "HashiCorp's", "another node"],
 )
 async def test_a_member_in_the_way_is_named(node, serving, failing, servicer, words):
     async with member(servicer()) as second, serving(node) as channel:
         with_members(node, node2=second)
         for asked in (None, NEWEST):
             text, _ = await failing(upgraded(channel, asked), PRECONDITION)
-            assert text == f"feature level {NEWEST} cannot be put in force, 0.0 stays:\n  node2 at {second} {words}"
+            assert (
+                text == f"feature level {NEWEST} cannot be put in force, {ACTIVE} stays:\n  node2 at {second} {words}"
+            )
     assert node.engine.proposed == []
 
 
@@ -187,29 +206,26 @@ async def add(node, server_id, address, kind=ChangeKind.ADD_VOTER):
 
 @pytest.mark.parametrize("kind", [ChangeKind.ADD_VOTER, ChangeKind.ADD_NONVOTER])
 async def test_a_node_that_is_too_old_is_not_added(node, kind):
-    node.machine.levels = Levels(1, 0)
     async with member(Member("node2", None)) as address:
         with pytest.raises(RefusedError) as refused:
             await add(node, "node2", address, kind)
     assert str(refused.value) == (
-        f"node2 at {address} executes feature levels up to 0.0, and the cluster's is 1.0; start it with a newer version"
+        f"node2 at {address} executes feature levels up to 0.0, and the cluster's is {ACTIVE}; "
+        "start it with a newer version"
     )
 
 
 async def test_who_does_not_answer_or_is_another_or_is_new_enough_is_added_as_ever(node):
-    node.machine.levels = Levels(1, 0)
     assert await add(node, "node2", "127.0.0.1:1") == ["node2"]
     async with member(Member("node9", None)) as address:
         assert await add(node, "node2", address) == ["node2"]
-    async with member(Member("node2", Levels(1, 0))) as address:
+    async with member(Member("node2", ACTIVE)) as address:
         assert await add(node, "node2", address) == ["node2"]
 
 
 async def test_nobody_is_asked_where_anybody_may_join(node):
     old = Member("node2", None)
     async with member(old) as address:
-        await add(node, "node2", address)
-        node.machine.levels = Levels(1, 0)
         await add(node, "node2", address, ChangeKind.REMOVE_SERVER)
         node.lead(False)
         await add(node, "node2", address)
@@ -217,21 +233,19 @@ async def test_nobody_is_asked_where_anybody_may_join(node):
 
 
 async def test_changes_begin_in_the_order_of_their_calls_and_not_while_levels_are_raised(node, serving):
-    node.machine.levels = Levels(0, 1)
-    node.machine.newest_levels = Levels(1, 1)
-    second = Member("node2", Levels(1, 1))
+    second = Member("node2", NEWEST)
     second.gate.clear()
     async with member(second) as address, serving(node) as channel:
         with_members(node, node2=address)
         upgrade = asyncio.ensure_future(upgraded(channel))
         await second.asked.wait()
-        old = Member("node3", Levels(0, 1))
+        old = Member("node3", ACTIVE)
         async with member(old) as other:
             adding = asyncio.ensure_future(add(node, "node3", other))
             removing = asyncio.ensure_future(add(node, "node4", "", ChangeKind.REMOVE_SERVER))
             second.gate.set()
             await upgrade
-            with pytest.raises(RefusedError, match=r"up to 0\.1, and the cluster's is 1\.1"):
+            with pytest.raises(RefusedError, match=f"up to {ACTIVE}, and the cluster's is {NEWEST}"):
                 await adding
             await removing
 
@@ -239,8 +253,6 @@ async def test_changes_begin_in_the_order_of_their_calls_and_not_while_levels_ar
 async def test_levels_rise_only_when_a_node_that_is_being_added_can_be_asked(node):
     """Also if the operator who adds it gives up."""
     with_members(node)
-    node.machine.levels = Levels(0, 1)
-    node.machine.newest_levels = Levels(1, 1)
     change = ChangeMembership(ChangeKind.ADD_VOTER, "node2", "127.0.0.1:1")
     has_begun, appended = asyncio.Event(), asyncio.get_running_loop().create_future()
 
@@ -256,75 +268,139 @@ async def test_levels_rise_only_when_a_node_that_is_being_added_can_be_asked(nod
         await asyncio.sleep(0)
     assert not adding.done() and not upgrade.done()
     appended.set_result(Outcome(7))
-    assert (await upgrade).after == Levels(1, 1)
+    assert (await upgrade).after == NEWEST
 
 
 # --- the edge ------------------------------------------------------------------------------
 
 
 async def test_what_the_level_does_not_have_is_refused_by_name(node):
-    node.machine.levels = Levels(1, 2)
-    await require_level(node, "a list of sessions", library=1)
+    node.machine.levels = Levels(ACTIVE.library, 2)
     await require_level(node, "good-till-date orders", machine=2)
     with pytest.raises(RefusedError) as refused:
-        await require_level(node, "good-till-date orders", library=1, machine=3)
+        await require_level(node, "good-till-date orders", machine=3)
     assert str(refused.value) == (
-        "good-till-date orders: this needs feature level 1.3, and the cluster is at 1.2; `matchengine cluster upgrade` "
-        "raises it once every member runs a version that is new enough"
+        f"good-till-date orders: this needs feature level 0.3, and the cluster is at {ACTIVE.library}.2; "
+        "`matchengine cluster upgrade` raises it once every member runs a version that is new enough"
     )
 
 
 async def test_a_follower_that_may_lag_leaves_the_answer_to_the_leader(node):
     node.lead(False)
     with pytest.raises(NotLeaderError, match=r"127\.0\.0\.1:7001"):
-        await require_level(node, "a list of sessions", library=1)
+        await require_level(node, "a list of sessions", machine=1)
 
 
 async def test_a_new_leader_applies_its_log_before_it_refuses(node, monkeypatch):
     async def read_index():
-        node.machine.levels = Levels(1, 0)
+        node.machine.levels = NEWEST
 
     monkeypatch.setattr(node, "read_index", read_index)
-    await require_level(node, "a list of sessions", library=1)
+    await require_level(node, "a list of sessions", machine=1)
 
 
 async def test_without_sessions_there_are_no_levels(node):
     node.machine = node.machine.inner
     with pytest.raises(RefusedError, match="a list of sessions: this cluster has no feature levels"):
-        await require_level(node, "a list of sessions", library=1)
+        await require_level(node, "a list of sessions", machine=1)
+
+
+def holding(node, hold):
+    node.config = msgspec.structs.replace(node.config, feature_level=hold)
+    return feature_levels.FeatureLevels(node, lambda: False)
+
+
+@pytest.mark.parametrize("hold", [Levels(99, 0), Levels(0, 2)], ids=str)
+def test_a_node_holds_no_level_that_it_cannot_execute(node, hold):
+    with pytest.raises(ValueError, match=f"feature_level: {hold} is above {NEWEST}"):
+        holding(node, hold)
+
+
+def test_a_node_without_sessions_has_no_level_to_hold(node):
+    node.machine = node.machine.inner
+    with pytest.raises(ValueError, match=r"feature_level: 0\.0 needs a machine with client sessions"):
+        holding(node, Levels())
+
+
+# --- by itself -----------------------------------------------------------------------------
+
+MINIMUM = min_levels(ExchangeStateMachine())
+NEWEST_OF_EXCHANGE = newest_levels(ExchangeStateMachine())
+
+
+def elected_at(node, levels):
+    """``node`` becomes the leader of an exchange that is at ``levels``."""
+    node.lead(False)
+    node.machine = SessionMachine(ExchangeStateMachine())
+    node.machine.apply([Entry(1, 1, data=raise_levels_envelope(levels))])
+    node.lead(True)
+
+
+async def test_a_leader_raises_an_old_cluster_to_the_minimum_and_logs_what_users_notice(node, caplog):
+    with caplog.at_level("INFO"):
+        elected_at(node, Levels(7, 10))
+        await node.feature_levels.wait_begun()
+    assert node.machine.levels == MINIMUM
+    assert f"feature level {MINIMUM} is in force since index {node.engine.index}; it was 7.10" in caplog.messages
+    memory, cancellations = (record.getMessage() for record in caplog.records if record.levelname == "WARNING")
+    assert "256 MiB" in memory
+    assert "cancels the resting orders" in cancellations
+
+
+async def test_no_command_passes_a_raise_to_the_minimum_that_has_failed(node):
+    node.engine.fail_after = 0
+    elected_at(node, Levels(7, 10))
+    await node.feature_levels.wait_begun()
+    assert node.machine.levels == Levels(7, 10)
+    node.engine.fail_after = None
+    await node.propose_envelope(open_envelope("", 7))
+    kinds = [ENVELOPE.unpack_from(data)[1] for data in node.engine.proposed]
+    assert kinds == [EnvelopeKind.RAISE_LEVELS, EnvelopeKind.RAISE_LEVELS, EnvelopeKind.OPEN]
+    assert node.machine.levels == MINIMUM
+
+
+async def test_a_leader_at_the_minimum_writes_no_first_entry(node):
+    elected_at(node, MINIMUM)
+    assert node.engine.proposed == []
 
 
 @pytest.mark.parametrize(
-    ("begin_at", "words"), [(Levels(99, 0), f"99.0 is above {NEWEST}"), (Levels(0, 1), f"0.1 is above {NEWEST}")]
+    "obstacle",
+    [
+        Member("node2", MINIMUM).status,
+        Member("node2", NEWEST_OF_EXCHANGE, hold=MINIMUM).status,
+        Member("node9", NEWEST_OF_EXCHANGE).status,
+    ],
+    ids=["the previous release", "a hold", "another node"],
 )
-def test_a_founder_begins_at_no_level_that_it_cannot_execute(node, begin_at, words):
-    with pytest.raises(ValueError, match=f"feature_level: {words}"):
-        feature_levels.FeatureLevels(node, lambda: True, begin_at)
-    assert isinstance(node.machine, SessionMachine)
+async def test_the_level_rises_by_itself_as_soon_as_no_member_is_in_the_way(node, monkeypatch, obstacle):
+    monkeypatch.setattr(feature_levels, "POLL_S", 0.001)
+    elected_at(node, MINIMUM)
+    other = Member("node2", NEWEST_OF_EXCHANGE)
+    willing, other.status = other.status, obstacle
+    async with member(other) as address:
+        with_members(node, node2=address)
+        node.run_until_stopped(node.feature_levels.keep_raising())
+        for _ in range(3):
+            other.asked.clear()
+            await other.asked.wait()
+        assert (node.machine.levels, node.feature_levels.is_behind) == (MINIMUM, True)
+        other.status = willing
+        await until(lambda: node.machine.levels == NEWEST_OF_EXCHANGE)
+        node.stop_companions()
+    assert not node.feature_levels.is_behind
 
 
-def test_a_founder_without_sessions_has_no_level_to_begin_at(node):
-    node.machine = node.machine.inner
-    with pytest.raises(ValueError, match=r"feature_level: 0\.0 needs a machine with client sessions"):
-        feature_levels.FeatureLevels(node, lambda: True, Levels())
-    feature_levels.FeatureLevels(node, lambda: True).begin()
-    assert node.engine.proposed == []
+@pytest.mark.parametrize("hold", [MINIMUM, Levels()], ids=str)
+async def test_a_hold_is_announced_until_the_command_overrides_it(node, hold):
+    elected_at(node, MINIMUM)
+    with_members(node)
+    levels = holding(node, hold)
+    assert (levels.hold, levels.is_behind) == (hold, True)
+    assert (await levels.upgrade(None)).after == NEWEST_OF_EXCHANGE
+    assert (levels.hold, levels.is_behind) == (None, False)
 
 
-async def test_a_founder_that_loses_its_place_begins_again_until_the_level_is_in_force(node):
-    founder = feature_levels.FeatureLevels(node, lambda: True)
-    node.engine.fail_after = 0
-    founder.begin()
-    await asyncio.sleep(0)
-    assert (founder.must_begin, len(node.engine.proposed), founder.active) == (True, 1, Levels())
-    node.engine.fail_after = None
-    founder.begin()
-    assert (founder.must_begin, len(node.engine.proposed), founder.active) == (False, 2, NEWEST)
-    founder.begin()
-    assert len(node.engine.proposed) == 2
-
-
-async def test_who_has_founded_nothing_raises_nothing(node):
-    feature_levels.FeatureLevels(node, lambda: False).begin()
-    feature_levels.FeatureLevels(node, lambda: True, Levels()).begin()
-    assert node.engine.proposed == []
+def test_the_level_of_a_users_machine_is_neither_behind_nor_held(node):
+    levels = holding(node, ACTIVE)
+    assert (levels.hold, levels.is_behind) == (None, False)

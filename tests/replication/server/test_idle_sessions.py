@@ -5,7 +5,6 @@ import logging
 
 import pytest
 
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.server.sessions import end_idle_sessions, log_endings
 from matchengine.replication.sessions import (
@@ -20,9 +19,9 @@ from matchengine.replication.sessions import (
 
 
 def bound(node):
-    """Raise the node to library level 1, with room for few answers."""
+    """Leave the node room for few answers."""
     node.machine = SessionMachine(node.machine.inner, SessionLimits(answer_bytes=60, answer_bytes_per_session=40))
-    node.propose_envelope(raise_levels_envelope(Levels(1, 0)))
+    node.propose_envelope(raise_levels_envelope(node.machine.newest_levels))
 
 
 async def test_every_node_logs_which_session_ended_and_why(node, caplog):

@@ -1,4 +1,4 @@
-"""The Sessions service from library level 1 on, and what it refuses without an entry in the log."""
+"""The Sessions service, and what it refuses without an entry in the log."""
 
 from types import SimpleNamespace
 
@@ -8,7 +8,6 @@ import pytest
 from matchengine.errors import NotLeaderError, RefusedError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.nodes.channel_pool import Channels
-from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.server.machine import machine_group
 from matchengine.replication.server.sessions import SERVICE, SessionsService, draw_session_id
@@ -30,11 +29,11 @@ INVALID = grpc.StatusCode.INVALID_ARGUMENT
 
 @pytest.fixture
 def bounded(node):
-    """A node at library level 1; ``bounded(**limits)`` sets limits."""
+    """``bounded(**limits)`` sets limits."""
 
     def make(**limits):
         node.machine = SessionMachine(node.machine.inner, SessionLimits(**limits) if limits else None)
-        node.propose_envelope(raise_levels_envelope(Levels(1, 0)))
+        node.propose_envelope(raise_levels_envelope(node.machine.newest_levels))
         node.engine.proposed.clear()
         return node
 
@@ -327,22 +326,6 @@ async def test_a_close_has_exactly_one_target(bounded, serving, failing, request
         text, _ = await failing(SessionsStub(channel).Close(pb.CloseSessionRequest(client_name="é" * 33)), INVALID)
         assert text == "client_name: 66 bytes are above the limit of 64"
         assert node.engine.proposed == []
-
-
-async def test_at_level_0_an_operator_is_told_what_is_missing(node, serving, failing):
-    async with serving(node, machine_services) as channel:
-        await opened(channel, "desk")
-        (info,) = (await SessionsStub(channel).List(pb.ListSessionsRequest())).sessions
-        assert (info.number, info.client_name) == (node.engine.index, "desk")
-        proposed = len(node.engine.proposed)
-        for request in (pb.CloseSessionRequest(number=info.number), pb.CloseSessionRequest(client_name="desk")):
-            text, metadata = await failing(SessionsStub(channel).Close(request), grpc.StatusCode.FAILED_PRECONDITION)
-            assert text == (
-                "closing sessions by number or name: this needs feature level 1.0, and the cluster is at 0.0; "
-                "`matchengine cluster upgrade` raises it once every member runs a version that is new enough"
-            )
-            assert metadata["matchengine-reason"] == "refused"
-        assert len(node.engine.proposed) == proposed
 
 
 @pytest.mark.parametrize("command", [b"x", open_envelope("", 7)], ids=["short", "like an envelope"])

@@ -3,9 +3,27 @@
 import pytest
 
 from matchengine.errors import RefusedError
-from matchengine.replication.contracts.levels import Levels, MemberLevels, agreed_levels
+from matchengine.replication.contracts.levels import (
+    MIN_LIBRARY_LEVEL,
+    Levels,
+    MemberLevels,
+    SelfRaising,
+    agreed_levels,
+    automatic_levels,
+)
 
 ZERO = Levels()
+MIN = MIN_LIBRARY_LEVEL
+
+
+class Ours(SelfRaising):
+    min_level = 5
+
+
+class Users:
+    """Its attribute only happens to have that name."""
+
+    min_level = 5
 
 
 def members(*newest):
@@ -56,6 +74,34 @@ def test_members_that_block_a_raise_are_named_with_their_level(active, newest, a
 def test_no_level_below_the_one_in_force_can_be_asked_for(asked):
     with pytest.raises(RefusedError, match=rf"level {asked} is below 1\.2, which is in force; levels never fall"):
         agreed_levels(Levels(1, 2), members("2.2"), Levels.parse(asked))
+
+
+def member(newest, hold=None):
+    return MemberLevels("n", "h:1", newest, hold=hold)
+
+
+NEW = Levels(MIN + 1, 7)
+
+
+@pytest.mark.parametrize(
+    ("machine", "active", "asked", "target"),
+    [
+        pytest.param(Ours(), ZERO, [], Levels(MIN, 5), id="nobody is asked"),
+        pytest.param(Ours(), ZERO, [member(NEW), member(None)], Levels(MIN, 5), id="one is silent"),
+        pytest.param(Ours(), ZERO, [member(NEW), member(Levels(MIN + 2, 6))], Levels(MIN + 1, 6), id="all answer"),
+        pytest.param(Ours(), ZERO, [member(NEW), member(NEW, Levels(MIN, 6))], Levels(MIN, 6), id="one holds"),
+        pytest.param(Ours(), ZERO, [member(NEW, Levels(1, 1))], Levels(MIN, 5), id="a hold below the minimum"),
+        pytest.param(Ours(), NEW, [member(NEW, Levels(MIN, 5))], NEW, id="a hold below the active level"),
+        pytest.param(Users(), Levels(0, 2), [member(NEW)], Levels(MIN + 1, 2), id="a user's machine"),
+    ],
+)
+def test_a_leader_chooses_what_all_permit_and_at_least_the_minimum(machine, active, asked, target):
+    assert automatic_levels(machine, active, asked) == target
+
+
+def test_a_founder_also_sets_the_level_of_a_users_machine():
+    assert automatic_levels(Users(), ZERO, [member(NEW)], is_founding=True) == NEW
+    assert automatic_levels(Users(), ZERO, [member(NEW, Levels(0, 2))], is_founding=True) == Levels(MIN, 2)
 
 
 @pytest.mark.parametrize("text", ["", "1", "1.", ".1", "1.0.0", "1.x", "-1.0", "1.65536", "1.+1", "1. 0", "²" + ".0"])

@@ -108,7 +108,7 @@ def test_raising_the_machines_level_alone_changes_no_rule_of_sessions():
     machine.apply([Entry(1, 1, data=raise_levels_envelope(Levels(0, 1)))])
     machine.apply([Entry(2, 1, data=open_envelope("a", 77))])
     assert machine.standing(2) is S.OK
-    assert not machine.has_session_rules
+    assert machine.last_entries() == []
 
 
 def test_the_second_raise_keeps_the_sessions():

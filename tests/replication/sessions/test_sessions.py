@@ -184,13 +184,6 @@ def test_log_time_never_goes_back():
     assert log.put(expire_envelope(5_000), at=2).value == 0
 
 
-def test_a_session_that_expires_is_found_idle_before():
-    log = Log()
-    log.open(at=1_000)
-    assert not log.machine.has_idle_sessions(3_000, 4_000)
-    assert log.machine.has_idle_sessions(3_000, 4_001)
-
-
 def test_a_stamp_of_any_size_can_be_kept_in_a_snapshot():
     log = Log()
     session = log.open(at=2**63 * 10**9)
