@@ -20,6 +20,7 @@ REPLAYING = (
     "tools/audit/",
     "venue/exchange_machine.py",
     "venue/journal/",
+    "venue/journal_keeper.py",
 )
 GENERATED = ("v1/", "wire/")
 LEVEL_NAMES = {"level", "library_level"}

@@ -7,6 +7,7 @@ import pytest
 from anyio.from_thread import start_blocking_portal
 from backend_nodes import Nodes
 
+from matchengine.replication.client.nodes import version_window
 from matchengine.replication.contracts import levels
 from tiers import ci
 
@@ -41,7 +42,10 @@ def earlier_release():
 
     @contextlib.contextmanager
     def at(level):
-        with mock.patch.object(levels, "MIN_LIBRARY_LEVEL", level):
+        with (
+            mock.patch.object(levels, "MIN_LIBRARY_LEVEL", level),
+            mock.patch.object(version_window, "MIN_LIBRARY_LEVEL", level),
+        ):
             yield {"feature_level": levels.Levels(level, 0)}
 
     return at

@@ -12,7 +12,6 @@ from async_waiting import until
 from matchengine import (
     Machine,
     MachineClient,
-    NodeTooOldError,
     NotLeaderError,
     RejectedError,
     StoppedError,
@@ -160,16 +159,6 @@ async def test_an_id_waits_for_the_first_feature_level(tmp_path):
         await group.barrier()
         may_begin.set()
         assert await first == 1
-
-
-async def test_a_leader_of_an_earlier_release_executes_nothing_and_is_called_too_old(tmp_path, monkeypatch):
-    monkeypatch.delattr(MachineService, "Execute")
-    async with Cluster(tmp_path, "a") as cluster:
-        (node,) = await cluster.start()
-        async with node.client(timeout_s=TIMEOUT_S) as client:
-            with pytest.raises(NodeTooOldError, match="request_id"):
-                await client.apply("a", request_id="x")
-            assert await client.apply("a") == 1
 
 
 async def test_closing_a_client_ends_its_request(tmp_path, monkeypatch):

@@ -314,7 +314,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
     random = Random(seed)
     limits = GroupLimits(random.choice([20, 100]), random.choice([200, 500]))
-    node = Node(random.choice([1, 2]), limits)
+    node = Node(limits)
     last = dict.fromkeys(range(1, 6), 0)
     payloads = {}
     for _ in range(100):
@@ -326,8 +326,6 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
             node.arrive(session, last[session], payload)
         elif node.in_flight:
             node.commit()
-        elif chance > 0.95:
-            node.raise_to(2)
         if random.random() < 0.7:
             node.end_turn()
         assert node.grouped_commands.has_waiting <= bool(node.in_flight or node.at_end_of_turn)

@@ -228,7 +228,7 @@ async def test_a_large_state_is_compared_when_an_operator_has_asked_for_its_hash
 async def test_results_of_entries_from_below_level_7_do_not_count(found, earlier_release):
     with earlier_release(MAJORITY_STATE - 1) as settings:
         cluster = await found(Till, Till, Skewed, **settings)
-    await send(cluster, "reject")
+        await send(cluster, "reject")
     await at_leader(cluster, lambda leader: leader.upgrade())
     await send(cluster, "anything")
     await survive_comparison(cluster.nodes.values())

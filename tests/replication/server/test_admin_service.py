@@ -57,6 +57,8 @@ OTHERS = [
 ]
 OPERATIONS = [(name, request, ("change", change), True) for name, request, change in CHANGES] + OTHERS
 
+NO_ADDRESS = "is not of the form host:port, with a port from 1 to 65535"
+
 
 @pytest.mark.parametrize(("name", "request_", "called", "has_index"), OPERATIONS)
 async def test_an_operation_is_begun_awaited_and_forgotten(node, serving, failing, name, request_, called, has_index):
@@ -251,9 +253,17 @@ async def test_the_table_is_bounded_and_old_outcomes_make_room():
     ("name", "request_", "text"),
     [
         ("AddVoter", pb.AddVoterRequest(address="h:1"), "id: '' is empty; it names the server"),
-        ("AddVoter", pb.AddVoterRequest(id="n4"), "address: '' is not of the form host:port"),
+        (
+            "AddVoter",
+            pb.AddVoterRequest(id="n4"),
+            f"address: '' {NO_ADDRESS}",
+        ),
         ("AddVoter", pb.AddVoterRequest(id="n4", address="h:0"), "address: port '0' is not a number from 1 to 65535"),
-        ("AddNonvoter", pb.AddNonvoterRequest(id="n4", address="h"), "address: 'h' is not of the form host:port"),
+        (
+            "AddNonvoter",
+            pb.AddNonvoterRequest(id="n4", address="h"),
+            f"address: 'h' {NO_ADDRESS}",
+        ),
         (
             "AddNonvoter",
             pb.AddNonvoterRequest(id="n4", address="h" * 1100 + ":1"),

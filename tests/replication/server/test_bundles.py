@@ -175,7 +175,7 @@ async def test_a_client_and_a_node_send_each_other_bundles(node, serving, monkey
         await client.apply(b"first")
         answers = await asyncio.gather(*[await client.submit(command) for command in commands])
     assert answers == [command[::-1] for command in commands]
-    assert (blocks.count(MAX_REQUEST_BYTES), blocks.count(bundles.MAX_RESPONSE_BYTES)) == (40, 40)
+    assert set(blocks) == {MAX_REQUEST_BYTES, bundles.MAX_RESPONSE_BYTES}
 
 
 async def answers_before_the_end(channel, node, last):

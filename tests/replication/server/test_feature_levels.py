@@ -113,6 +113,7 @@ async def test_the_level_rises_to_what_every_member_can_execute(node, serving):
             ("node2", second, wire(Levels(NEWEST.library, 3))),
         ]
         assert node.machine.levels == NEWEST
+        other.status.newest_levels.machine = NEWEST.machine
         again = await upgraded(channel)
         assert (again.before, again.after, again.index) == (wire(NEWEST), wire(NEWEST), 0)
         assert len(node.engine.proposed) == 1

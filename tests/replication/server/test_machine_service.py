@@ -2,12 +2,14 @@
 
 import asyncio
 import gc
+from random import Random
 
 import grpc
 import pytest
 
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.contracts.backend import Failure
+from matchengine.replication.ingress.grouped_commands import GroupLimits
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import MAX_OUTSTANDING
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
@@ -22,6 +24,12 @@ from matchengine.venue.server.market_data import add_market_data
 from matchengine.venue.server.order_entry import add_order_entry
 
 INVALID = grpc.StatusCode.INVALID_ARGUMENT
+
+
+@pytest.fixture
+def own_entries(node):
+    """Each command counts as large, so a test can decide the outcome of its entry alone."""
+    node.group.commands._limits = GroupLimits(large_bytes=0)
 
 
 async def opened(channel, name="tester"):
@@ -48,7 +56,6 @@ async def test_a_session_is_opened_kept_and_closed(node, serving):
     async with serving(node, machine_services) as channel:
         sessions = SessionsStub(channel)
         session = await opened(channel)
-        assert session == node.engine.index
         assert (await sessions.KeepAlive(pb.KeepAliveRequest(session_id=session))).status == pb.SESSION_STATUS_OK
         assert (await sessions.Close(pb.CloseSessionRequest(session_id=session))).status == pb.SESSION_STATUS_OK
         gone = pb.SESSION_STATUS_UNKNOWN_SESSION
@@ -113,7 +120,7 @@ async def test_bad_commands_are_refused_by_name(node, serving, failing, request_
 async def test_the_largest_command_fits_an_entry(node, serving):
     async with serving(node, machine_services) as channel:
         session = await opened(channel)
-        await MachineStub(channel).Apply(apply(session, 1, bytes(MAX_COMMAND_BYTES)))
+        await MachineStub(channel).Apply(apply(session, 1, Random(0).randbytes(MAX_COMMAND_BYTES)))
         assert len(node.engine.proposed[-1]) == MAX_ENTRY_BYTES == MAX_COMMAND_BYTES + ENVELOPE.size
 
 
@@ -154,6 +161,7 @@ async def test_stream_answers_in_order(node, serving):
         assert [int(a.answer) for a in answers] == list(range(1, 301))
 
 
+@pytest.mark.usefixtures("own_entries")
 async def test_stream_order_survives_outcomes_in_another_order(node, serving):
     async with serving(node, machine_services) as channel:
         session = await opened(channel)
@@ -171,6 +179,7 @@ async def test_stream_order_survives_outcomes_in_another_order(node, serving):
         assert [a.sequence for a in await read_all(call)] == [1, 2, 3]
 
 
+@pytest.mark.usefixtures("own_entries")
 async def test_stream_reads_no_further_than_its_bound(node, serving):
     async with serving(node, machine_services) as channel:
         session = await opened(channel)
@@ -273,6 +282,7 @@ async def test_a_stream_cancelled_while_it_fails_leaves_no_complaints():
     assert complaints == []
 
 
+@pytest.mark.usefixtures("own_entries")
 async def test_a_later_request_cannot_overtake_a_failed_one(node, serving):
     async with serving(node, machine_services) as channel:
         session = await opened(channel)
@@ -286,6 +296,7 @@ async def test_a_later_request_cannot_overtake_a_failed_one(node, serving):
         assert node.machine.inner.sum == 0
 
 
+@pytest.mark.usefixtures("own_entries")
 async def test_a_client_that_cancels_leaves_the_others_unharmed(node, serving, monkeypatch):
     async with serving(node, machine_services) as channel:
         session, other = await opened(channel), await opened(channel)

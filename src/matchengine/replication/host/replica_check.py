@@ -61,10 +61,9 @@ class ReplicaCheck:
         """This node's recent checksums by kind, as ``cluster.proto`` describes them."""
         machine = self._group.machine
         # Below the minimum level, equal states may have different hashes.
-        if isinstance(machine, SessionMachine) and not machine.levels.covers(machine.min_levels):
-            return {}
-        measured = self._measurements
-        return {"state": self._message(measured.state_hashes), "results": self._message(measured.answers.by_index)}
+        is_replaying = isinstance(machine, SessionMachine) and not machine.levels.covers(machine.min_levels)
+        state_hashes = {} if is_replaying else self._measurements.state_hashes
+        return {"state": self._message(state_hashes), "results": self._message(self._measurements.answers.by_index)}
 
     def _message(self, values: Mapping[int, bytes]) -> Checksum:
         earlier = dict(values)
