@@ -182,6 +182,20 @@ def test_another_account_with_the_same_key_gets_its_own_answer():
     assert cluster.alone(mine) == (OK, first)
 
 
+def test_a_second_key_that_outlives_its_first_key_keeps_its_answer():
+    cluster = Cluster()
+    mine = Request([order(1, "a")], 1, cluster.stamp)
+    yours = Request([order(2, "a")], 1, cluster.stamp)
+    cluster.together([mine])
+    cluster.stamp += KEPT_NS // 2
+    first = cluster.alone(yours)
+    cluster.stamp += KEPT_NS // 2 + 1
+    cluster.together([Request([], 3, cluster.stamp)])
+    assert cluster.machine.forgotten_ns
+    assert cluster.together([yours]) == [(KEY_USED, [])]
+    assert cluster.alone(yours) == first
+
+
 @pytest.mark.parametrize("is_repaired", [False, True])
 def test_the_keys_of_a_batch_are_forgotten_and_then_never_executed_again(is_repaired):
     cluster = Cluster()

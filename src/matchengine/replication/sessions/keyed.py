@@ -14,7 +14,7 @@ time* is the highest entry timestamp so far; only an explicit repair sets it bac
 A command may have an *owner*, such as an account, which the state machine reads from it.  From library level 5 on, a
 key belongs to the owner of the first command that used it.  Another owner's command with that key is executed under the
 key's :func:`second_name`.  A command without an owner gets the key's cached answer, whoever owns the key, because that
-is how older gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
+is how gateways fetch their answers.  If the first command had no owner, every owner gets its answer.
 
 From library level 6 on, the requests in a command's :class:`RequestTable` have keys too.  They share one namespace with
 the keys of whole commands.
