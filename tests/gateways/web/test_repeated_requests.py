@@ -256,5 +256,7 @@ async def replace(trader, cluster, data_dir):
         await asyncio.wait_for(stream.wait_closed(), 60)
     assert stream.close_reason == "the nodes answer for another cluster"
     for request in (trader.sign("POST", "order", **MARKET), trader.sign("GET", "account")):
-        assert "not for cluster" in (await request())["detail"]
-    assert await has_logged(trader.gateway, "not for cluster")
+        is_refused = "not for cluster" in (await request()).get("detail", "")
+        # The gateway switches to the new cluster at its next look, which may come at any moment.
+        assert is_refused or await has_logged(trader.gateway, "begins again there")
+    await cluster.until("the gateway has switched", partial(has_logged, trader.gateway, "begins again there"))
