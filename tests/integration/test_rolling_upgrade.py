@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import re
 import shutil
 import time
 
@@ -432,7 +433,7 @@ async def test_an_older_cluster_refuses_a_mixture_and_is_upgraded_by_a_full_stop
             assert await standing(cluster, address) == stood
         await given_money(cluster)
     logs = "".join(node.log.read_text() for node in cluster.nodes)
-    assert f"feature level {MINIMUM} is in force since index" in logs
+    assert re.search(r'is in force since index.*"before":', logs)
 
 
 async def test_an_empty_node_stops_under_a_leader_of_an_older_release(tmp_path, sources_of):
