@@ -154,7 +154,7 @@ chaos: $(COMPILED)
 
 fuzz: $(COMPILED)
 	$(BIN)/python -m pip install $(PIP_FLAGS) --group fuzz
-	PYTHONPATH=tests/fuzz:tests/exchange $(BIN)/python tests/fuzz/deeper.py $(FUZZ_SECONDS)
+	PYTHONPATH=tests/fuzz:tests/exchange:tests/support $(BIN)/python tests/fuzz/deeper.py $(FUZZ_SECONDS)
 
 hostile: $(COMPILED)
 	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py --seconds $(ATTACK_SECONDS)

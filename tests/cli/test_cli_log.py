@@ -24,7 +24,6 @@ from matchengine.replication.sessions import (
     compressed_envelope,
     end_named_envelope,
     end_session_envelope,
-    expire_envelope,
     expire_sessions_envelope,
     keep_alive_envelope,
     open_envelope,
@@ -35,6 +34,7 @@ from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
 from matchengine.replication.sessions.request_table import RequestTable, with_table
 from matchengine.replication.storage.storage import open_storage
 from matchengine.venue.server.instrument_rules import pack_instrument
+from old_entries import expire_envelope
 
 SECRET = 0xDEADBEEF12345678
 MEMBERS = Configuration((Server("a", "h:1"), Server("b", "h:2", Suffrage.NONVOTER)))

@@ -82,6 +82,15 @@ def test_all_streams_of_a_file_are_read(saved, compress):
     assert read_bytes(saved(compress(b"one") + compress(b"two"))) == b"onetwo"
 
 
+@pytest.mark.parametrize("compress", STREAMS)
+@pytest.mark.parametrize("place", [0, 12])
+def test_a_damaged_later_stream_is_refused_and_not_dropped(saved, compress, place):
+    damaged = bytearray(compress(TEXT.encode()))
+    damaged[place : place + 4] = b"junk"
+    with pytest.raises(ValueError, match="file: cannot be read"):
+        read_bytes(saved(compress(b"one") + damaged + compress(b"three")))
+
+
 def test_what_cannot_be_unpacked_is_named(saved):
     with pytest.raises(ValueError, match="file: is a zip archive of 2 files"):
         read_bytes(saved(zipped(b"", ["a", "b"])))

@@ -65,7 +65,6 @@ from matchengine.replication.sessions import (
     decode_answer,
     end_named_envelope,
     end_session_envelope,
-    expire_envelope,
     expire_sessions_envelope,
     keep_alive_envelope,
     open_envelope,
@@ -89,6 +88,7 @@ from matchengine.venue.server.batches import check_gateway_orders, check_orders
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.wire import raft_transport_pb2 as pb
+from old_entries import expire_envelope
 
 #: Files are asked for with a directory that is there.
 DIRECTORY = Path("/data")

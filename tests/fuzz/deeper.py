@@ -1,4 +1,4 @@
-"""Fuzzing led by coverage: ``PYTHONPATH=tests/exchange python tests/fuzz/deeper.py SECONDS [DECODER...]``.
+"""Fuzzing led by coverage: ``PYTHONPATH=tests/exchange:tests/support python tests/fuzz/deeper.py SECONDS [NAME...]``.
 
 Each decoder has a process of its own.  Needs atheris; ``make fuzz`` installs it.  An input that breaks a decoder is
 printed as hex: put it into ``found.py``.

@@ -61,10 +61,8 @@ class RunningNode(NodeProcess):
         return self.exit_code
 
 
-def certificates_for(release, directory):
-    """Those of three nodes, two more that may join, and the clients; None for the release without TLS."""
-    if release == "0.1.0":
-        return None
+def certificates_for(directory):
+    """Those of three nodes, two more that may join, and the clients."""
     return issue_certificates(directory, [f"node{number}" for number in range(1, 6)])
 
 

@@ -27,7 +27,7 @@ async def distant_cluster(program, directory):
     """Each node's address is that of a slow link, which its peers, the trader and the operator all cross."""
     targets = free_addresses(3)
     async with links_to(targets, ROUND_TRIP_S) as addresses:
-        certificates = certificates_for(PREVIOUS, directory)
+        certificates = certificates_for(directory)
         cluster = cluster_of(program, 3, directory, certificates=certificates, addresses=addresses)
         for node, target in zip(cluster.nodes, targets, strict=True):
             node.words += ["--listen", target]

@@ -310,7 +310,7 @@ def test_the_previous_release_is_the_last_one():
 @pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("order", ["leader last", *nightly(["leader first"])])
 async def test_a_rolling_upgrade_loses_nothing_and_ends_at_the_newest_level(tmp_path, previous_sources, engine, order):
-    cluster = cluster_of(previous_sources, 3, tmp_path, engine, certificates_for(PREVIOUS, tmp_path))
+    cluster = cluster_of(previous_sources, 3, tmp_path, engine, certificates_for(tmp_path))
     async with started(cluster), acme_client(cluster, PREVIOUS, previous_sources) as client:
         await reached(cluster, MINIMUM)  # the minimum is the newest level of the previous release
         async with ExchangeClient(cluster.addresses, tls=cluster.tls) as operator:
@@ -329,7 +329,7 @@ async def test_a_rolling_upgrade_loses_nothing_and_ends_at_the_newest_level(tmp_
 
 @pytest.mark.parametrize("engine", ENGINES)
 async def test_a_cluster_that_one_follower_holds_says_so_and_goes_back(tmp_path, previous_sources, engine):
-    cluster = cluster_of(previous_sources, 3, tmp_path, engine, certificates_for(PREVIOUS, tmp_path))
+    cluster = cluster_of(previous_sources, 3, tmp_path, engine, certificates_for(tmp_path))
     leader, _, holder = cluster.nodes
     holder.todays_words = ["--feature-level", str(MINIMUM)]
     async with started(cluster), acme_client(cluster, PREVIOUS, previous_sources) as client, trading(client) as trader:
@@ -372,7 +372,7 @@ async def test_a_cluster_that_was_never_raised_rises_to_the_minimum_under_a_new_
 @pytest.mark.nightly
 @pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled; run `make kernel`")
 async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, sources_of):
-    cluster = cluster_of(SOURCES, 3, tmp_path, certificates=certificates_for(PREVIOUS, tmp_path))
+    cluster = cluster_of(SOURCES, 3, tmp_path, certificates=certificates_for(tmp_path))
     kernel, reference, released = cluster.nodes
     kernel.words += ["--feature-level", str(MINIMUM)]
     reference.program = shutil.copytree(SOURCES, tmp_path / "plain", ignore=shutil.ignore_patterns("*.so"))
@@ -411,7 +411,7 @@ async def refused_beside_the_others(cluster, node):
 @pytest.mark.parametrize("release", ["0.9.0", *nightly(each for each in WITH_POSITIONS if each != "0.9.0")])
 async def test_an_older_cluster_refuses_a_mixture_and_is_upgraded_by_a_full_stop(tmp_path, sources_of, release):
     program = sources_of(release)
-    cluster = cluster_of(program, 3, tmp_path, certificates=certificates_for(release, tmp_path))
+    cluster = cluster_of(program, 3, tmp_path, certificates=certificates_for(tmp_path))
     async with started(cluster):
         async with acme_client(cluster, release, program) as client:
             async with client_for(release, program, cluster.addresses, cluster.tls) as operator:

@@ -14,8 +14,9 @@ import os
 import tomllib
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from compression import zstd
+from types import ModuleType
 from typing import IO, Any, Final
 
 import lz4.frame
@@ -26,13 +27,16 @@ MAX_BYTES = 2 * 1024 * 1024 * 1024
 MAX_TEXT_BYTES: Final = 8 * 1024 * 1024
 _PIECE_BYTES: Final = 1024 * 1024
 #: By the first bytes of a file.
-_OPENERS: Final[dict[bytes, Callable[[IO[bytes]], Any]]] = {
-    b"\x1f\x8b": gzip.open,
-    b"\xfd7zXZ\0": lzma.open,
-    b"BZh": bz2.open,
-    b"\x04\x22\x4d\x18": lz4.frame.open,
-    b"\x28\xb5\x2f\xfd": zstd.open,
+_FORMATS: Final[dict[bytes, ModuleType]] = {
+    b"\x1f\x8b": gzip,
+    b"\xfd7zXZ\0": lzma,
+    b"BZh": bz2,
+    b"\x04\x22\x4d\x18": lz4.frame,
+    b"\x28\xb5\x2f\xfd": zstd,
 }
+#: The readers of bzip2 and xz take a damaged later stream for junk, and silently drop it with all that follows.  So
+#: every file gets this last stream, which must arrive.
+_END: Final = b"\0the end\0"
 _ZIP: Final = b"PK\x03\x04"
 
 
@@ -63,8 +67,7 @@ def read_text(path: str | os.PathLike[str], max_bytes: int = MAX_TEXT_BYTES) -> 
 def read_bytes(path: str | os.PathLike[str], max_bytes: int | None = None) -> bytes:
     """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home directory.
 
-    Reading and unpacking stop soon after ``max_bytes``, by default ``MAX_BYTES``.  Python's readers of bzip2 and xz
-    ignore whatever follows a complete stream and does not begin as a valid one.
+    Reading and unpacking stop soon after ``max_bytes``, by default ``MAX_BYTES``.
     """
     limit = max_bytes or MAX_BYTES
     with _named(path), open(expand_home(path), "rb") as file:
@@ -99,12 +102,12 @@ def _named(path: str | os.PathLike[str]) -> Iterator[None]:
         raise ValueError(f"{path}: {error}") from error
 
 
-def _bounded(file: IO[bytes], limit: int) -> bytes:
+def _bounded(file: IO[bytes], limit: int, spare: int = 0) -> bytes:
     """The content, read in pieces: one large read would allocate its full size first."""
     content = bytearray()
     while piece := file.read(_PIECE_BYTES):
         content += piece
-        if len(content) > limit:
+        if len(content) > limit + spare:
             raise ValueError(f"has more than {limit} bytes, the limit for such a file")
     return bytes(content)
 
@@ -112,10 +115,13 @@ def _bounded(file: IO[bytes], limit: int) -> bytes:
 def _unpacked(data: bytes, limit: int) -> bytes:
     if data.startswith(_ZIP):
         return _from_zip(data, limit)
-    for magic, open_packed in _OPENERS.items():
+    for magic, library in _FORMATS.items():
         if data.startswith(magic):
-            with open_packed(io.BytesIO(data)) as file:
-                return _bounded(file, limit)
+            with library.open(io.BytesIO(data + library.compress(_END))) as file:
+                content = _bounded(file, limit, spare=len(_END))
+            if not content.endswith(_END):
+                raise EOFError("a part of the compressed data is damaged")
+            return content.removesuffix(_END)
     return data
 
 

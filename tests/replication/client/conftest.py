@@ -63,7 +63,7 @@ class MemoryCluster:
 
     ``fault(node, sequence)`` may return "drop" (execute the command, then lose the leadership) or "refuse" (lose it
     before).  ``mislabels(sequence)`` says whether a response names another command.  Streams answer in
-    slices of SLICE_BYTES if ``knows_slices``, unlike nodes of the first versions.  ``cut(node, position)`` says where
+    slices of SLICE_BYTES.  ``cut(node, position)`` says where
     a node stops to answer, and ``sent`` notes every slice.
     """
 
@@ -74,7 +74,6 @@ class MemoryCluster:
         self.nodes = []
         self.fault = lambda node, sequence: ""
         self.mislabels = lambda sequence: False
-        self.knows_slices = True
         self.cut = lambda node, position: False
         self.sent = []
         #: The node and the number of commands of each request.
@@ -175,7 +174,6 @@ class FaultyStream:
         request = await self.context.read()
         if request is not grpc.aio.EOF:
             request.takes_bundles = False  # the faults are those of single responses
-            request.slices &= self.cluster.knows_slices
             self.cluster.batches.append((self.node, 1 + len(request.further)))
         return request
 

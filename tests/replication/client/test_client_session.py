@@ -562,9 +562,7 @@ async def test_an_answer_in_slices_is_put_together(memory_cluster):
         assert len(cluster.sent) == 9 + 1 + 9
 
 
-@pytest.mark.parametrize("knows_slices", [True, False])
-async def test_a_broken_answer_goes_on_where_it_stopped_whoever_leads(memory_cluster, knows_slices):
-    """Also at a node from before slices, which sends everything again."""
+async def test_a_broken_answer_goes_on_where_it_stopped_whoever_leads(memory_cluster):
     async with memory_cluster(3) as cluster, Client(addresses(cluster)) as client:
         first, second, _ = cluster.nodes
 
@@ -572,23 +570,20 @@ async def test_a_broken_answer_goes_on_where_it_stopped_whoever_leads(memory_clu
             if node is not first or position != 20:
                 return False
             cluster.leader = second
-            cluster.knows_slices = knows_slices
             return True
 
         cluster.cut = cut
         assert await client.apply(LONG) == b"did " + LONG
         assert cluster.recorder.commands == [LONG]
         sent = [position for node, position in cluster.sent if node is second]
-        assert sent == ([20, 25, 30, 35, 40] if knows_slices else [0])
+        assert sent == [20, 25, 30, 35, 40]
 
 
-@pytest.mark.parametrize("knows_slices", [True, False])
-async def test_slices_are_there_as_they_come(memory_cluster, knows_slices):
+async def test_slices_are_there_as_they_come(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        cluster.knows_slices = knows_slices
         parts = [part async for part in client.slices(LONG)]
         assert b"".join(parts) == b"did " + LONG
-        assert len(parts) == (9 if knows_slices else 1)
+        assert len(parts) == 9
         with pytest.raises(TypeError, match="command: int is not bytes"):
             await anext(client.slices(3))
 

@@ -51,7 +51,6 @@ class FakeCluster:
         self.told_alive: list[Callable[[int | CallFailure], None]] = []
         self.answers: list[tuple[str, Any]] = []
         self.slices: list[tuple[str, Any]] = []
-        self.known: list[int] = []
         self.errors: list[tuple[MatchEngineError, list[Any]]] = []
         self._timers: list[tuple[float, int, Callable[[], None]]] = []
         self._made = count()
@@ -76,13 +75,11 @@ class FakeCluster:
         self.streams.append(FakeStream(address))
         return self.streams[-1]
 
-    def answered(self, ticket: str, response: Any, known: int) -> None:
+    def answered(self, ticket: str, response: Any) -> None:
         self.answers.append((ticket, response))
-        self.known.append(known)
 
-    def sliced(self, ticket: str, response: Any, known: int) -> None:
+    def sliced(self, ticket: str, response: Any) -> None:
         self.slices.append((ticket, response))
-        self.known.append(known)
 
     def session_opened(self) -> None:
         pass
@@ -592,7 +589,6 @@ def test_a_command_has_its_answer_with_the_last_slice(
     conversing.take(stream, 2, OK, "d")
     assert cluster.slices == [("one", "a"), ("one", "b")]
     assert cluster.answers == [("one", "c"), ("two", "d")]
-    assert cluster.known == [0, 0, 0, 0]
     assert conversing.commands.acknowledged == 2
 
 
@@ -606,31 +602,6 @@ def test_the_next_leader_is_told_where_the_last_one_stopped(
     assert move_to(cluster, conversing, "a") == 15
     conversing.take(cluster.streams[2], 1, OK, "c", SliceBounds(15, 5, more=False))
     assert (cluster.slices, cluster.answers) == ([("one", "a"), ("one", "b")], [("one", "c")])
-    assert cluster.known == [0, 0, 0]
-
-
-@pytest.mark.parametrize("part", [None, SliceBounds(0, 25, more=False)], ids=["unmarked", "marked"])
-def test_what_a_node_from_before_slices_repeats_is_known(
-    cluster: FakeCluster, conversing: SessionDriver[bytes, str], part: SliceBounds | None
-) -> None:
-    send(conversing, "one")
-    conversing.take(cluster.streams[0], 1, OK, "a", SliceBounds(0, 10, more=True))
-    move_to(cluster, conversing, "b")
-    conversing.take(cluster.streams[1], 1, OK, "whole", part)
-    assert cluster.answers == [("one", "whole")]
-    assert cluster.known == [0, 10]
-
-
-def test_a_slice_that_repeats_some_is_taken_for_the_rest(
-    cluster: FakeCluster, conversing: SessionDriver[bytes, str]
-) -> None:
-    send(conversing, "one")
-    stream = cluster.streams[0]
-    conversing.take(stream, 1, OK, "a", SliceBounds(0, 10, more=True))
-    conversing.take(stream, 1, OK, "b", SliceBounds(2, 4, more=True))
-    conversing.take(stream, 1, OK, "c", SliceBounds(6, 8, more=True))
-    assert cluster.known == [0, 4, 4]
-    assert move_to(cluster, conversing, "b") == 14
 
 
 @pytest.mark.parametrize("more", [True, False])

@@ -27,7 +27,6 @@ from matchengine.replication.sessions import (
     command_envelope,
     end_named_envelope,
     end_session_envelope,
-    expire_envelope,
     expire_sessions_envelope,
     keep_alive_envelope,
     open_envelope,
@@ -35,6 +34,7 @@ from matchengine.replication.sessions import (
 )
 from matchengine.replication.sessions.table import Session
 from matchengine.util.answers import size_of
+from old_entries import expire_envelope
 
 S = SessionStatus
 MIB = 1024 * 1024

@@ -18,11 +18,11 @@ from matchengine.replication.sessions import (
     SessionStatus,
     close_envelope,
     decode_answer,
-    expire_envelope,
     keep_alive_envelope,
     open_envelope,
     snapshot,
 )
+from old_entries import expire_envelope
 
 S = SessionStatus
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from matchengine.errors import MatchEngineError
-from matchengine.testing.simulator import Plan, clients, context, order_entry, run, services
+from matchengine.testing.simulator import Plan, clients, context, order_entry, run
 from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
@@ -52,7 +52,6 @@ def test_a_session_ends_once_although_a_lone_command_is_given_up_later(monkeypat
 
 def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each leader is killed as soon as a client holds the beginning of an answer."""
-    monkeypatch.setattr(services, "_WITHOUT_SLICES", 10**6)
     world = World(2, 3, ExchangeWorkload())
     world.start()
     kills = answered = 0

@@ -18,7 +18,6 @@ from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.client.gateway_client import GatewayClient
-from matchengine.venue.client.order_wire import OrderWire
 from matchengine.venue.client.windows import Window
 from matchengine.venue.server import exchange_services
 from matchengine.venue.server.answer_reports import AnswerReports
@@ -167,15 +166,6 @@ async def test_an_answer_in_slices_reaches_each_request_whole(venue):
         assert told(before) == [(0, SELLER, "s", "0")]
         assert [int(each.cum_qty) for each in sweep] == list(range(offers + 1))
         assert told(after) == [(0, BUYER, "b", "0")]
-
-
-async def test_a_slice_that_comes_again_after_a_failover_loses_its_known_reports(venue):
-    async with venue() as (gateway, node, channel):
-        response = await response_on_the_wire(gateway, node, channel, order("a"), order("bb"), order("ccc"))
-    wire = OrderWire()
-    assert wire.size(response) == 3
-    rest = wire.rest(response, 2)
-    assert (wire.size(rest), b"ccc" in rest.full_reports.full) == (1, True)
 
 
 async def test_a_caller_gets_no_full_report_of_an_account_that_it_may_not_read(venue):

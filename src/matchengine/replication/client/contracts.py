@@ -101,12 +101,12 @@ class SessionOwner[T](Protocol):
         """Open a stream to the node; it reports to :class:`client.commands.failover.SessionDriver`."""
         ...
 
-    def sliced(self, ticket: T, response: Any, known: int) -> None:
-        """Take a slice of an answer other than the last; its first ``known`` units were already delivered."""
+    def sliced(self, ticket: T, response: Any) -> None:
+        """Take a slice of an answer other than the last."""
         ...
 
-    def answered(self, ticket: T, response: Any, known: int) -> None:
-        """Take an answer or its last slice; its first ``known`` units were already delivered."""
+    def answered(self, ticket: T, response: Any) -> None:
+        """Take an answer or its last slice."""
         ...
 
     def session_opened(self) -> None:

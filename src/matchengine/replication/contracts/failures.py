@@ -62,8 +62,8 @@ def is_served_as_predecessor(
 ) -> bool:
     """Whether a cluster with these ``predecessors`` serves a request for the other cluster ``meant``.
 
-    Clients before 0.11.0 know no successors, and have always continued through a recovery.  So they are served under
-    the old name.  All others are refused, and first make sure that the old cluster is gone.
+    A user's own gRPC client may know no successors, so it is served under the old name.  Ours are refused, and first
+    make sure that the old cluster is gone.
     """
     return meant in predecessors and not _value(metadata, FOLLOWS_SUCCESSOR_KEY)
 

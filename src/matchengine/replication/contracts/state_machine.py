@@ -29,7 +29,7 @@ class StateMachine(Protocol):
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """Execute committed commands in order, and return one answer for each.
 
-        Entries have type COMMAND, and their indexes never decrease.  From library level 2 on, session commands that
+        Entries have type COMMAND, and their indexes never decrease.  Session commands that
         share a log entry have the same index, but each has its own ``position``.  Answer malformed bytes with a
         deterministic rejection of your own, and raise nothing but :class:`NewerVersionError`.  Any exception or invalid
         return value stops the node.

@@ -127,7 +127,7 @@ class AppliedWatch:
             await asyncio.sleep(_WRITE_EVERY_S)
 
     async def _ask_outline(self, leader: Server) -> list[AppliedEntry] | None:
-        """The leader's outline; empty if its version keeps none, and None if it does not answer."""
+        """The leader's outline; empty for a Go program, and None if it does not answer."""
         stub = ClusterStub(self._node.links.to(leader).urgent)
         try:
             # After an outage, the leader's call may come before this node has connected again.

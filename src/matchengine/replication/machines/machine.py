@@ -123,7 +123,7 @@ class Machine[C, R](msgspec.Struct, eq=False):
     def entry(self) -> Entry:
         """The log entry being executed, with its time (``appended_at``), ``index``, ``client`` and feature ``level``.
 
-        From library level 2 on, several commands may share an index.  Raises LookupError outside :meth:`execute`.
+        Several commands may share an index.  Raises LookupError outside :meth:`execute`.
         """
         return _ENTRY.get()
 

@@ -4,8 +4,8 @@ msgspec would convert it, and ``0`` and ``0.0`` give different results and hashe
 ``5E0``, which msgspec never writes, and which every version can read.  A plain ``5`` is still converted: it comes from
 a version of the machine in which the field had the type ``int``.
 
-A repair (:mod:`machines.repairs`) could do the same, but nodes of 0.5.0 understand only the marks, and such states are
-common.  So a snapshot has marks if they are all that it needs.
+A repair (:mod:`machines.repairs`) could do the same, but it needs a trial that takes several times as long as the
+snapshot, and such states are common.  So a snapshot has marks if they are all that it needs.
 """
 
 import re

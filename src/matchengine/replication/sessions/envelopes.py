@@ -194,11 +194,6 @@ def keep_alive_envelope(session_id: int) -> bytes:
     return ENVELOPE.pack(VERSION, EnvelopeKind.KEEP_ALIVE, 0, session_id, 0, 0)
 
 
-def expire_envelope(idle_ns: int) -> bytes:
-    """The entry that ends every session idle for longer than ``idle_ns`` of log time, at library level 0 only."""
-    return ENVELOPE.pack(VERSION, EnvelopeKind.EXPIRE, 0, 0, idle_ns, 0)
-
-
 def expire_sessions_envelope(idle: Iterable[LastEntry]) -> bytes:
     """The entry that ends the sessions in ``idle`` whose last entry is still the one given."""
     pairs = b"".join(LAST_ENTRY.pack(*each) for each in idle)

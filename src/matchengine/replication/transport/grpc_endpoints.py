@@ -39,7 +39,8 @@ _RECONNECT: Final = (
 )
 #: Drop a connection when sent data stays unacknowledged for 5 s.  Otherwise, after an outage of minutes, TCP would wait
 #: up to two more minutes before it retransmits. gRPC sets this timeout only if keepalive pings are enabled.  The pings
-#: are rare, because nodes up to 0.8.0 disconnect clients that ping more often than every five minutes.
+#: are rare, because gRPC's servers, as in Go programs, by default disconnect clients
+#: that ping more often than every five minutes.
 _KEEPALIVE: Final = (("grpc.keepalive_time_ms", 360_000), ("grpc.keepalive_timeout_ms", 5_000))
 #: The initial flow-control window.  With it, even a new connection has room for a large response, or for the large
 #: batches that a client has in flight.
@@ -57,7 +58,7 @@ _SERVICE_OPTIONS: Final = (
     _LARGE_FRAMES,
     _LOOKAHEAD,
     ("grpc.max_reconnect_backoff_ms", 200),
-    # Older nodes do not slice large responses: the result of sweeping a large book comes in one message.
+    # A unary call cannot slice its response, such as that of a large query.
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
     ("grpc.max_send_message_length", MAX_REQUEST_BYTES),
 )

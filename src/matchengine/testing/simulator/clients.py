@@ -355,15 +355,15 @@ class SimulatedSession:
         """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         return self._new_stream(self.driver, self._network, self.client.id, self.client.identity, address)
 
-    def sliced(self, ticket: Ticket, response: SimulatedResponse, known: int) -> None:
+    def sliced(self, ticket: Ticket, response: SimulatedResponse) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
-        ticket.parts += whole(response.answer.payload)[known:]
+        ticket.parts += whole(response.answer.payload)
 
-    def answered(self, ticket: Ticket, response: SimulatedResponse, known: int) -> None:
+    def answered(self, ticket: Ticket, response: SimulatedResponse) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         if ticket.parts:
             self._context.count("answers in slices")
-        self.sliced(ticket, response, known)
+        self.sliced(ticket, response)
         answer = response.answer
         self.client.take(ticket, response.sequence, msgspec.structs.replace(answer, payload=ticket.parts))
 

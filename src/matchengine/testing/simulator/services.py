@@ -47,8 +47,6 @@ type Reply = Callable[[object, Exception | None], None]
 #: What one slice of an answer holds, and when the next follows.
 _SLICE_BYTES: Final = 250
 _SLICE_US: Final = 5_000
-#: One process in this many is of a version that sends answers whole.
-_WITHOUT_SLICES: Final = 6
 
 
 class SimulatedRequest(msgspec.Struct):
@@ -355,7 +353,6 @@ class ServerStream:
         self._process = process = services.process
         self._answer = answer
         self._end = end
-        self._knows_slices = process.number % _WITHOUT_SLICES != 0
         self._requests: deque[SimulatedRequest] = deque()
         self._arrived = SimulatedSignal()
         self._stream = RequestStream(services.commands, self, None, SimulatedSignal, RequestMemory())
@@ -364,7 +361,7 @@ class ServerStream:
 
     def request(self, request: SimulatedRequest) -> None:
         """A command has arrived."""
-        request.slices = self._knows_slices
+        request.slices = True
         self._requests.append(request)
         self._arrived.set()
 

@@ -56,10 +56,9 @@ class NumberedCommand[C, T]:
 
 
 class Taken[T](NamedTuple):
-    """The command that a response belongs to, and the number of its units that are already ``known``."""
+    """The command that a response belongs to, and whether the response completes its answer."""
 
     ticket: T
-    known: int
     is_last: bool
 
 
@@ -184,15 +183,16 @@ class CommandQueue[C, T]:
         self.check(sequence, status)
         if not self._written or sequence != self._queue[0].sequence:
             raise MovedError
-        if part is not None and part.more:
-            return self._sliced(self._queue[0], part)
-        known = self._queue[0].position - (0 if part is None else part.position)
-        if known < 0:
+        numbered = self._queue[0]
+        if numbered.position != (0 if part is None else part.position):
             raise MovedError
+        self.progress += 1
+        if part is not None and part.more:
+            numbered.position += part.size
+            return Taken(numbered.ticket, is_last=False)
         self._written -= 1
         self.acknowledged = sequence
-        self.progress += 1
-        return Taken(self._queue.popleft().ticket, known, is_last=True)
+        return Taken(self._queue.popleft().ticket, is_last=True)
 
     def check(self, sequence: int, status: int) -> None:
         """As :func:`check_status`, for the response to a command of this session."""
@@ -200,16 +200,6 @@ class CommandQueue[C, T]:
         if status == SessionStatus.SEQUENCE_GAP and sequence == self.acknowledged + 1:
             raise rolled_back("the cluster lacks the last commands that it had acknowledged in this session:")
         check_status(sequence, status)
-
-    def _sliced(self, numbered: NumberedCommand[C, T], part: SliceBounds) -> Taken[T]:
-        """The units of the slice that are known: older nodes repeat the answer from its beginning."""
-        known, position = numbered.position - part.position, part.position + part.size
-        if known < 0:
-            raise MovedError
-        if position > numbered.position:
-            numbered.position = position
-            self.progress += 1
-        return Taken(numbered.ticket, min(known, part.size), is_last=False)
 
     def give_up(self) -> list[T]:
         """Clear the queue; returns the tickets of its commands."""

@@ -140,14 +140,14 @@ class SessionDriver[C, T]:
         if stream is not self._stream:
             return
         try:
-            ticket, known, is_last = self.commands.answered(sequence, status, part)
+            ticket, is_last = self.commands.answered(sequence, status, part)
         except MovedError:
             self._search_again("")
         except MatchEngineError as error:
             self.end(error)
         else:
             deliver = self._owner.answered if is_last else self._owner.sliced
-            deliver(ticket, response, known)
+            deliver(ticket, response)
 
     def failed(self, stream: CommandStream, failure: CallFailure) -> None:
         """``stream`` has ended."""

@@ -556,11 +556,11 @@ class ClientSession[C, A]:
         self._has_leader.set()
         self._move_line()
 
-    def sliced(self, ticket: Ticket[A], response: Any, known: int) -> None:
-        """Handle a slice of an answer other than the last; its first ``known`` units were received before."""
-        ticket.take(self.wire, response, known, is_last=False)
+    def sliced(self, ticket: Ticket[A], response: Any) -> None:
+        """Handle a slice of an answer other than the last."""
+        ticket.take(self.wire, response, is_last=False)
 
-    def answered(self, ticket: Ticket[A], response: Any, known: int) -> None:
+    def answered(self, ticket: Ticket[A], response: Any) -> None:
         """Handle an answer, or its last slice, and complete the command."""
         if ticket is self._last_submitted:
             self._last_submitted = None  # the ticket would keep an arbitrarily large answer in memory
@@ -569,7 +569,7 @@ class ClientSession[C, A]:
             self._nodes.answered(self.driver.leader)
             self._unary_calls.call_if_due()
         try:
-            ticket.take(self.wire, response, known, is_last=True)
+            ticket.take(self.wire, response, is_last=True)
         except Exception as error:
             # The command has left the queue, so the end of the session would not reach its caller.
             ticket.fail(self._calls.error_for(error))

@@ -28,10 +28,6 @@ class Wire[C, A](Protocol):
         """How much of the answer this response carries, in the same units as ``position``."""
         ...
 
-    def rest(self, response: Any, known: int) -> Any:
-        """The response without its first ``known`` units."""
-        ...
-
     def answer(self, response: Any) -> A:
         """The result for the caller, from a single response."""
         ...
@@ -80,12 +76,10 @@ class Ticket[A]:
         if not self.future.done():
             self.future.set_exception(error)
 
-    def take(self, wire: Wire[Any, A], response: Any, known: int, *, is_last: bool) -> None:
-        """Pass on an answer or one of its slices, whose first ``known`` units were received before."""
+    def take(self, wire: Wire[Any, A], response: Any, *, is_last: bool) -> None:
+        """Pass on an answer or one of its slices."""
         if self.future.done():
             return
-        if known:
-            response = wire.rest(response, known)
         if self._heard is not None:
             self._heard(response)
         if self._assembly is None and self._keeps and not is_last:

@@ -38,7 +38,7 @@ class Session(Protocol):
         """Whether a stream to the leader is ready for commands."""
         ...
 
-    def answered(self, ticket: Ticket[Any], response: Any, known: int) -> None:
+    def answered(self, ticket: Ticket[Any], response: Any) -> None:
         """Complete a command."""
         ...
 
@@ -90,7 +90,7 @@ class UnaryCalls:
             ticket.fail(error)
         commands.call_ended()
         if response is not None:
-            self._session.answered(ticket, response, 0)
+            self._session.answered(ticket, response)
         self.send_next()
 
     async def _attempt(self, call: UnaryCall, lone: LoneCommand[Any, Ticket[Any]], leader: str) -> Any:
