@@ -27,7 +27,6 @@ from planting import (
     replaced,
     several,
     short_logs,
-    short_sessions,
     small_appends,
     tiny_logs,
     zero,
@@ -89,13 +88,14 @@ from matchengine.replication.raft.types import Configuration
 from matchengine.replication.raft.writes import Writes
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import SessionMachine, snapshot
+from matchengine.replication.sessions.bounded import BoundedTable
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.log import SegmentedLog
 from matchengine.replication.storage.segment import Segment
 from matchengine.replication.storage.snapshot_file import SnapshotWriter
 from matchengine.replication.storage.stable import StableFile
 from matchengine.testing.simulator.context import USUAL_WORK
-from matchengine.testing.simulator.timeline import MS
+from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.witness import Witness
 
 KNOWN = (
@@ -164,8 +164,9 @@ KNOWN = (
     Planted("the session table is missing from the snapshot", "thesis 6.3", "state-machine safety",
             replaced(snapshot, "_frozen_sessions", lambda table: iter(())), LAGGING, habits=short_logs),
     Planted("sessions expire by each node's own clock", "thesis 6.3", "state-machine safety",
-            several(around(SessionMachine, "_expire", expire_by_own_clock), around(Witness, "__init__", remember_host)),
-            (F.CLOCK_JUMP,), 3, 20000, habits=like(short_sessions, work_latency=USUAL_WORK)),
+            several(around(BoundedTable, "expire_sessions", expire_by_own_clock),
+                    around(Witness, "__init__", remember_host)),
+            (F.CLOCK_JUMP,), habits=like(session_idle_us=SECOND, work_latency=USUAL_WORK)),
     Planted("non-voters count as voters", "", "real majorities",
             replaced(Configuration, "voters", lambda self: tuple(s.id for s in self.servers)),
             ELECTIONS, habits=learning, seed=11),

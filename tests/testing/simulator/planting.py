@@ -220,10 +220,6 @@ def learning(world: World) -> None:
     world.learners = 2
 
 
-def short_sessions(world: World) -> None:
-    world.session_idle_us = 20 * SECOND
-
-
 def like(*others: Habits, **settings: Any) -> Habits:
     """Clusters like ``others``, one after the other, with these settings of the simulated world."""
 

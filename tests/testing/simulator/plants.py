@@ -39,6 +39,7 @@ from matchengine.replication.raft.ready import ReadReady, ReceiveSnapshot
 from matchengine.replication.raft.types import SPENT_VOTE, Entry, EntryType, HardState, SnapshotMeta
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.sessions import ANSWER, SessionCommand, SessionMachine
+from matchengine.replication.sessions.bounded import BoundedTable
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import replace_file
 from matchengine.replication.storage.log import SegmentedLog
@@ -302,14 +303,10 @@ def finish_without_sync(self: SnapshotWriter) -> None:
 # --- state machines -----------------------------------------------------------------------
 
 
-def expire_by_own_clock(original: Callable[..., bytes], self: SessionMachine, idle_ns: int) -> bytes:
-    now, host = self._table.now, HOSTS.get(self)
-    if host is not None:
-        self._table.now = host.now_ns()
-    try:
-        return original(self, idle_ns)
-    finally:
-        self._table.now = now
+def expire_by_own_clock(original: Callable[..., int], self: BoundedTable, idle: Any, index: int) -> int:
+    """A node whose clock is behind the log does not take the sessions for idle yet."""
+    is_behind = any(machine._table is self and host.now_ns() < self.now for machine, host in HOSTS.items())
+    return original(self, () if is_behind else idle, index)
 
 
 def remember_host(original: Callable[..., None], self: Witness[Any], listener: Any, process: Any, machine: Any) -> None:
