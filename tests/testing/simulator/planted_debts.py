@@ -45,7 +45,7 @@ DEBTS = (
     Planted("a restart ends the debt", "", "kept promises",
             edited(Core.__init__, {"restored.hard_state.debt": "restored.hard_state.debt if not restored.entries[1:] "
                                                                "else HardState().debt"}),
-            WIPES, habits=slow_catch_up, seed=11),
+            WIPES, habits=slow_catch_up, seed=21),
     Planted("one witness is enough", "", "kept promises",
             edited(Recall.conclusion, {
                 "has_previous_witnesses and is_quorum(witnesses, self._others_in(best.configuration))": "witnesses",
@@ -53,7 +53,7 @@ DEBTS = (
             WIPES, habits=forgetful, saying="neither holds nor owes", seed=7),
     Planted("a node without data counts as a witness", "", "kept promises",
             replaced(PeerReport, "is_witness", property(lambda _report: True)),
-            WIPES, 5, habits=forgetful, saying="neither holds nor owes", seed=21),
+            WIPES, 5, habits=forgetful, saying="neither holds nor owes", seed=29),
     Planted("the members in another node's catching-up log are trusted", "", "kept promises",
             edited(Recall.conclusion, {" and self._is_vouched_for(best)": ""}),
             WIPES, 5, habits=grown, saying="neither holds nor owes"),

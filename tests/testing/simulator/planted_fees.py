@@ -12,8 +12,8 @@ from matchengine.exchange.futures.contracts import Contract
 
 FEES = (
     bug("an own rate of 0 counts as none", charged_rate, {"if own is None": "if not own"},
-        caught_by="fees", habits=like(funded, has_own_rates=True), seed=2),
+        caught_by="fees", habits=like(funded, has_own_rates=True), seed=4),
     Planted("an own rate in a contract is never removed", "", "fees",
         edited(Contract.set_own_rates, {"own_fees.pop(account, None)": "pass"}), (),
-        nodes=1, steps=2000, habits=like(with_futures, has_own_rates=True), seed=9),
+        nodes=1, steps=2000, habits=like(with_futures, has_own_rates=True), seed=13),
 )  # fmt: skip

@@ -30,22 +30,22 @@ FUTURES = (
         {"if position.isolated_wallet:": "if False:"}, "futures", "the isolated wallet is"),
     # --- funding ---
     bug("shorts pay funding like longs", funding.pay_funding,
-        {"position.notional()": "abs(position.notional())"}, "margin", "of funding, not", seed=1),
+        {"position.notional()": "abs(position.notional())"}, "margin", "of funding, not", seed=2),
     bug("the fund does not get what rounding leaves of funding", funding.pay_funding,
-        {"if paid_in:": "if False:"}, "futures", "the futures wallets minus the costs", seed=9),
+        {"if paid_in:": "if False:"}, "futures", "the futures wallets minus the costs", seed=18),
     # --- liquidation ---
     bug("a falling mark rings no alarm", liquidation.set_alarms,
         {"low=contract.mark - reach, ": ""}, "margin", "below its maintenance margin", seed=17),
     bug("a margin call liquidates", liquidation.Liquidations._examine,
         {"if equity <= maintenance:": "if equity * _CALL_PERCENT <= maintenance * 100:"},
-        "margin", "is liquidated .* above its maintenance margin", seed=1),
+        "margin", "is liquidated .* above its maintenance margin", seed=2),
     bug("the fund takes over the wrong side", liquidation.Liquidations._take_over,
-        {"OPPOSITE[side]": "side"}, "futures", "the positions add up to"),
+        {"OPPOSITE[side]": "side"}, "futures", "the positions add up to", seed=2),
     # --- reduce-only ---
     bug("a resting reduce-only order is never cut", orders._excess_of_reduce_only,
-        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=3),
+        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=4),
     bug("a new reduce-only order is not cut to the position", Orders._match,
         {"min(lots, checks.reducible(order.position, command.side, command.price))":
          "checks.reducible(order.position, command.side, command.price) and min(lots, 20)"},
-        "futures", "a reduce-only order takes the position", seed=1),
+        "futures", "a reduce-only order takes the position", seed=2),
 )  # fmt: skip

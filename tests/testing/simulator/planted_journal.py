@@ -21,7 +21,7 @@ JOURNAL = (
             edited(freeze, {
                 "run_now(job)": "written = write_snapshot(snapshots, meta, chunks)",
                 "return write_snapshot(snapshots, meta, chunks)": "return run_now(job) or written"}),
-            LOSING, habits=recording, seed=2),
+            LOSING, habits=recording, seed=3),
     Planted("a snapshot leaves the last table in memory", "", "journal",
             edited(JournalKeeper.seal, {"self.journal.seal()": "pass"}), LOSING, habits=recording, seed=1),
     Planted("a segment gets its name without a sync", "", "journal",

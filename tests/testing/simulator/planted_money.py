@@ -53,16 +53,16 @@ MONEY = (
         {"paid = quote": "paid = quote // price * (order.price or price)"}, seed=1),
     bug("the fee account gets a fee that nobody has paid", Funds.settle,
         {"self.post(order.account, fee_asset, -fee)": "pass"}),
-    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}, seed=2),
+    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}, seed=3),
     bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}, seed=1),
-    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=5),
+    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=6),
     # --- funding ---
     bug("the last number is paid again", Funding._execute,
         {"if self._has_used_number(request):":
          "if 0 < request.number == self.next_numbers.get(request.source, 1) - 1:\n"
          "        self.next_numbers[request.source] -= 1\n    if self._has_used_number(request):"}),
     bug("a voided withdrawal releases half", Funding._move,
-        {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}, seed=3),
+        {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}, seed=5),
     bug("a refusal does not use its number up", Funding._execute,
         {"if not outcome.reason:":
          "self.next_numbers[request.source] -= bool(outcome.reason)\n    if not outcome.reason:"}),
@@ -71,7 +71,7 @@ MONEY = (
         {"if refused:": "if refused and position >= min(refused):"}, saying="all or nothing", habits=with_cashier,
         seed=2),
     bug("the request id of a funding is not kept", FirstAnswers.remember,
-        {"self.add(": "owner is None or self.add("}, caught_by="exactly once", habits=with_cashier),
+        {"self.add(": "owner is None or self.add("}, caught_by="exactly once", habits=with_cashier, seed=4),
     bug("a listing leaves its assets out", matching_engine.MatchingEngine._list_spot,
         {"reason = assets.name(": "("}, caught_by="listed instruments", saying="its assets", habits=with_cashier,
         seed=11),

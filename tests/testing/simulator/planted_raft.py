@@ -109,7 +109,7 @@ RAFT = (
             (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=2),
     Planted("entries are compared with the log as it was before its cut", "", "durable claims",
             edited(follower._receive_entries, {"request.entries, log.last_index)": "request.entries, last)"}),
-            (F.SUCCESSION,), habits=steady, seed=13),
+            (F.SUCCESSION,), habits=steady, seed=19),
     Planted("an append beyond the log's end is taken", "thesis 3.5", "committed in order",
             edited(follower._agrees, {"(term is None and prev < core.log.first_index)": "term is None"}),
             (F.SUCCESSION,), habits=steady, seed=12),

@@ -48,7 +48,7 @@ READS = (
     Planted("results are matched to reads in the order of their arrival", "", "linearizable reads",
             edited(ReadQueue.settle, {
                 "self._open.pop(number, None)": "self._open.pop(min(self._open, default=0), None)"}),
-            (F.DELAY, F.SLOW_LINK, *ELECTIONS), habits=hurried, seed=4),
+            (F.DELAY, F.SLOW_LINK, *ELECTIONS), habits=hurried, seed=7),
     Planted("the ids of reads that have ended are used again", "", "linearizable reads",
             edited(ReadQueue.add, {"self.last_id + 1": "max(self._open, default=0) + 1"}),
             (F.SLOW_DISK, F.HANGING_DISK, F.PAUSE), habits=sharing, seed=34),
