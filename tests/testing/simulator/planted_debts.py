@@ -59,5 +59,5 @@ DEBTS = (
             WIPES, 5, habits=grown, saying="neither holds nor owes"),
     Planted("all entries found at a start count as applied", "", "clear stop",
             edited(RaftLog.__init__, {"= restored.applied.index": "= self.last_index"}),
-            (F.SUCCESSION, F.KILL), habits=steady, saying="is committed here with another term", seed=7),
+            (F.SUCCESSION, F.KILL), habits=steady, saying="is committed here with another term", seed=16),
 )  # fmt: skip
