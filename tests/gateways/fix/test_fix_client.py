@@ -3,6 +3,7 @@
 import asyncio
 import time
 
+from feed_stand_ins import report_batch
 from fix_client import LOGON, encode
 from matchengine.gateways.fix import client_connection
 from matchengine.gateways.fix.codec import Decoder
@@ -12,7 +13,6 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.feed_batches import ReportBatch
 
 REPORT = {"exec_type": "0", "ord_status": "0", "text_id": "a", "leaves_qty": "1", "cum_qty": "0"}
 
@@ -48,7 +48,7 @@ class Exchange:
             await asyncio.sleep(0)
             found = [pb.Report(sequence=each + 1, **REPORT) for each in range(after, min(after + 10, self.reports))]
             after += len(found)
-            yield ReportBatch(pb.ReportsResponse(sequence=after, reports=found))
+            yield report_batch(found, after)
 
 
 class SlowReader(asyncio.Transport):

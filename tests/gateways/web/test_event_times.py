@@ -7,12 +7,12 @@ from unittest.mock import AsyncMock
 import pytest
 from test_web_gaps import batches_of
 
+from feed_stand_ins import report_batch, trade_batch
 from matchengine.gateways.web.market.market_feeds import TradeFeed
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.server.report_feeds import AllReports
 from matchengine.gateways.web.spot.account_feed import EVENTS, AccountFeed
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 
 HAPPENED_MS = 7
 HAPPENED_NS = HAPPENED_MS * 10**6
@@ -31,7 +31,7 @@ async def events_of(feed, stream):
 @pytest.mark.parametrize("stream", ["trade", "aggTrade", "lastTrades"])
 async def test_a_trade_has_the_time_of_the_exchange(stream):
     trade = pb.Trade(trade_id=1, price="1", quantity="1", exchange_time=HAPPENED_NS)
-    reader = SimpleNamespace(trade_batches=batches_of(TradeBatch(pb.TradesResponse(trades=[trade], sequence=1))))
+    reader = SimpleNamespace(trade_batches=batches_of(trade_batch([trade], 1)))
     assert await events_of(TradeFeed(reader, None, MACHINE_CLOCK, "ACME"), stream) == [(stream, HAPPENED_MS)]
 
 
@@ -39,7 +39,7 @@ async def test_user_data_has_the_time_of_the_exchange():
     report = pb.Report(order_id=1, exec_type="0", ord_status="0", side=pb.SIDE_BUY, leaves_qty="1", cum_qty="0")
     report.exchange_time = HAPPENED_NS
     report.balances.add(asset="USD", free="1", locked="1")
-    shared = SimpleNamespace(batches=batches_of(ReportBatch(pb.ReportsResponse(reports=[report], sequence=1))))
+    shared = SimpleNamespace(batches=batches_of(report_batch([report], 1)))
     reader = SimpleNamespace(account=7, trader="", last_report=AsyncMock(return_value=0))
     feed = AccountFeed(reader, lambda: AllReports(shared), lambda _reports: None, "USD")
     events = await events_of(feed, EVENTS)

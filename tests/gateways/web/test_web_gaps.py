@@ -13,6 +13,7 @@ from test_market_streams import ask, gateway_of, streams_of
 from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosedError
 
+from feed_stand_ins import report_batch
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import serving as server
 from matchengine.gateways.web.market.market_history import MarketHistory
@@ -39,7 +40,7 @@ def traded(number):
 
 def accepted(number):
     report = pb.Report(order_id=number, exec_type="0", ord_status="0", side=pb.SIDE_BUY, leaves_qty="1", cum_qty="0")
-    return ReportBatch(pb.ReportsResponse(reports=[report], sequence=number))
+    return report_batch([report], number)
 
 
 async def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):

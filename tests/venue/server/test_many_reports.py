@@ -105,7 +105,7 @@ async def test_a_shared_stream_has_packed_reports_unless_they_are_few_and_not_fu
             told = (await stream.read()).parts[0].response
             assert getattr(told if form == "reports" else told.packed, form)
             brief = [report for part in told.packed.parts for report in unpack_reports(part.records)]
-            assert [row.cl_ord_id for row in (*brief, *ReportBatch(told).rows())] == [*names]
+            assert [row.cl_ord_id for row in (*brief, *told.reports, *ReportBatch(told).rows())] == [*names]
         stream.cancel()
 
 

@@ -3,7 +3,6 @@
 import random
 from operator import attrgetter
 
-import msgspec
 import pytest
 from exchange_tools import new, rules_batch, terms, text_batch
 from feed_market import cancel, order
@@ -19,7 +18,7 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch, instrument_of
 from matchengine.venue.server import subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.typed_records import NO_ASSETS, ReportRow, instrument_in, reason_name, translate
+from matchengine.venue.typed_records import NO_ASSETS, ReportRow, instrument_in, reason_name, row_of, translate
 from tiers import nightly
 
 
@@ -55,8 +54,8 @@ PLAIN = [field for field in ReportRow.__struct_fields__ if field not in ("balanc
 
 
 def rows_in(told, fields=PLAIN):
-    """Before ``reports_in``, which makes packed reports typed."""
-    return [attrgetter(*fields)(row) for response in told for row in ReportBatch(response).rows()]
+    rows = [row for response in told for row in (*map(row_of, response.reports), *ReportBatch(response).rows())]
+    return [*map(attrgetter(*fields), rows)]
 
 
 #: What records of 88 bytes tell.
@@ -64,7 +63,7 @@ BRIEF = [*PLAIN[: PLAIN.index("canceled_orders")], "text_id", "orig_text_id"]
 
 
 def brief_rows_in(told):
-    """The reports in ``parts``, which the clients of release 0.2.0 ask for."""
+    """The reports in ``parts``, for a client that does not ask for full ones."""
     return [row for response in told for row in brief_rows(response.packed)]
 
 
@@ -111,7 +110,7 @@ async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, mo
             assert reports_in(full) == [report for each in typed for report in each.reports]
         packed, typed = [await trades_told(exchange, reader, packed=form) for form in (True, False)]
         assert not any(each.trades for each in packed)
-        assert trades_in(packed) == trades_in(typed) != []
+        assert [row.message() for row in trades_in(packed)] == [trade for each in typed for trade in each.trades] != []
 
 
 async def test_packed_reports_come_with_their_instruments_texts_and_positions(market):
@@ -160,14 +159,11 @@ async def test_packed_trades_tell_nothing_of_the_orders(market):
         )
 
 
-@pytest.mark.parametrize("is_packed", [False, True])
-def test_a_batch_leaves_out_the_trades_that_are_known(is_packed):
+def test_a_batch_leaves_out_the_trades_that_are_known():
     response = pb.TradesResponse(
         packed=b"".join(TRADE.pack(number, 3, 1, 0, 0, 0) for number in (4, 6, 9)),
         instrument=pb.Instrument(tick_size="0.05", lot_size="10"),
     )
-    if not is_packed:
-        response = pb.TradesResponse(trades=map(msgspec.structs.asdict, TradeBatch(response).trades))
     batches = [TradeBatch(response, known) for known in (0, 6, 12)]
     assert [(batch.count, batch.last_id) for batch in batches] == [(3, 9), (1, 9), (0, 12)]
     assert [(each.trade_id, each.price, each.quantity) for each in batches[1].trades] == [(9, "0.15", "10")]

@@ -1,4 +1,4 @@
-"""Responses of the feeds of trades and reports, which are translated only when they are read.
+"""Packed responses of the feeds of trades and reports, which are translated only when they are read.
 
 Packed records that do not fit together raise ValueError.
 """
@@ -14,23 +14,22 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Movement
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
-from matchengine.venue.typed_records import ReportRow, TradeRow, add_reports, full_rows, row_of, trade_rows
+from matchengine.venue.typed_records import ReportRow, TradeRow, add_reports, full_rows, trade_rows
 
 
 def last_trade_index(response: pb.TradesResponse) -> int:
     """The log index of the last trade in a response, or 0 without one."""
     packed = response.packed
     if len(packed) < TRADE.size:
-        return response.trades[-1].index if response.trades else 0
+        return 0
     index: int = TRADE.unpack(packed[-TRADE.size :])[3]
     return index
 
 
 def last_report_index(response: pb.ReportsResponse) -> int:
     """The log index of the last report in a response, or 0 without one."""
-    if packed := response.packed.full:
-        return report_index(loops.split(packed)[-1])
-    return response.reports[-1].index if response.reports else 0
+    packed = response.packed.full
+    return report_index(loops.split(packed)[-1]) if packed else 0
 
 
 def report_index(record: bytes) -> int:
@@ -49,9 +48,9 @@ class TradeBatch:
         self.more = response.more
         self._response = response
         packed = response.packed
-        if len(packed) % TRADE.size or (response.trades if response.HasField("instrument") else packed):
+        if len(packed) % TRADE.size or (packed and not response.HasField("instrument")):
             raise ValueError(f"packed: {len(packed)} bytes are not the trades of the response's instrument")
-        ids = memoryview(packed).cast("Q")[:: TRADE.size // 8] if packed else [t.trade_id for t in response.trades]
+        ids = memoryview(packed).cast("Q")[:: TRADE.size // 8]
         self._first = bisect_right(ids, known)
         self.count = len(ids) - self._first
         #: The id of the last trade that is known with this batch.
@@ -61,12 +60,9 @@ class TradeBatch:
     def trades(self) -> list[TradeRow]:
         """The trades, the oldest first."""
         response = self._response
-        if response.HasField("instrument"):
-            return trade_rows(response.packed[self._first * TRADE.size :], instrument_of(response.instrument))
-        return [
-            TradeRow(trade.trade_id, trade.price, trade.quantity, trade.taker_side, trade.index, trade.exchange_time)
-            for trade in response.trades[self._first :]
-        ]
+        if not self.count:
+            return []
+        return trade_rows(response.packed[self._first * TRADE.size :], instrument_of(response.instrument))
 
 
 class ReportBatch:
@@ -83,30 +79,24 @@ class ReportBatch:
     @property
     def count(self) -> int:
         """The number of reports; it does not translate them."""
-        return len(self._response.reports) + count_full_reports(self._response.packed.full)
+        return count_full_reports(self._response.packed.full)
 
     @property
     def last_time(self) -> int:
         """The exchange time of the last report, or 0 without one; it does not translate them."""
-        packed = self._response.packed
-        if packed.full:
-            return unpack_full_report(loops.split(packed.full)[-1]).exchange_time
-        typed = self._response.reports
-        return typed[-1].exchange_time if typed else 0
+        packed = self._response.packed.full
+        return unpack_full_report(loops.split(packed)[-1]).exchange_time if packed else 0
 
     @cached_property
     def reports(self) -> Sequence[pb.Report]:
         """The reports, the oldest first."""
-        if not self._response.HasField("packed"):
-            return self._response.reports
-        reports = pb.ReportsResponse(reports=self._response.reports).reports
+        reports = pb.ReportsResponse().reports
         add_reports(reports, _rows_in(self._response.packed))
         return reports
 
     def rows(self) -> Sequence[ReportRow]:
-        """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
-        typed = [*map(row_of, self._response.reports)]
-        return [*typed, *_rows_in(self._response.packed)] if self._response.HasField("packed") else typed
+        """What the reports say about orders, for a program that reads very many: they do not become messages."""
+        return _rows_in(self._response.packed)
 
     def movements(self) -> list[Movement]:
         """The changes of the account's balances."""

@@ -1,4 +1,4 @@
-"""The reports in pages that were read with ``packed=True``, whether or not the node has packed them.
+"""The reports in pages, whether or not the node has packed them.
 
 Programs poll their open orders and their latest fills, and get mostly the same records each time.  So the translations
 of the latest records are kept, which saves a gateway a fifth of its time for 150 open orders.  Callers share these
