@@ -153,19 +153,15 @@ def test_a_file_without_a_version_opens_and_gets_one_with_the_next_change(tmp_pa
     assert (old.key, old.secret, old.account, old.trader) == ("k", "s", 7, "")
     assert path.read_text(encoding) == FIRST_FORMAT
     new = issue_key(path, 8, "alice")
-    first, second = json.loads(path.read_bytes())
-    assert first == {"version": 1, **json.loads(FIRST_FORMAT)[0]}
-    # A program that knows no traders must not find an account there.
-    assert (second["version"], "account" in second) == (2, False)
+    assert json.loads(path.read_bytes())[0] == {"version": 3, **json.loads(FIRST_FORMAT)[0]}
     assert (read_keys(path), new.trader) == ([old, new], "alice")
 
 
-def test_a_given_key_is_put_once_and_older_gateways_refuse_the_new_kinds(tmp_path):
+def test_a_given_key_is_put_once_with_only_the_fields_of_its_kind(tmp_path):
     path = tmp_path / "keys"
     keys = [ApiKey("a", account=7, trader="alice", public_key="PEM"), ApiKey("b", "secret", operator="teacher")]
     assert [put_key(path, key) for key in (ApiKey("a", "replaced", 8), *keys, *keys)] == [True] * 3 + [False] * 2
     assert read_keys(path) == keys
-    # A program that knows no versions needs both a secret and an account.
     assert [(each.pop("version"), *each) for each in json.loads(path.read_bytes())] == [
         (3, "key", "public_key", "grant"),
         (3, "key", "secret", "operator"),

@@ -1,7 +1,7 @@
 """The gateway's keys: a file with a secret or a public key for each, and the account or the operator who has it.
 
 The secrets are in it as they are, because a signature cannot be checked without them.  Only the owner may read it.
-The file is a list of records, each with its format version, so older gateways can share it until a key needs more.
+The file is a list of records, each with its format version.
 """
 
 import logging
@@ -28,7 +28,7 @@ from matchengine.util.user_files import decode_text
 
 logger = logging.getLogger(__name__)
 
-#: The newest format version of a record.
+#: The format version in which records are written.
 _VERSION: Final = 3
 #: What a header of HTTP can carry.
 _KEY: Final = re.compile(r"[!-~]{1,256}")
@@ -51,10 +51,9 @@ class _Grant(msgspec.Struct):
 
 
 class _Record(msgspec.Struct, kw_only=True):
-    """A key in the file: in version 1 with an ``account``, in version 2 with a ``grant``.
+    """A key in the file.  Each version has added fields, so this reads them all.
 
-    Programs that know no traders thus refuse a key that has one, instead of letting it trade without the grant.  In
-    version 3 an ``operator`` can take the place of both, and a ``public_key`` that of the ``secret``.
+    It has an ``account``, a ``grant`` or an ``operator``, and a ``secret`` or a ``public_key``.
     """
 
     version: int = 1
@@ -67,9 +66,9 @@ class _Record(msgspec.Struct, kw_only=True):
 
     @staticmethod
     def of(key: ApiKey) -> _Record:
-        """The record of the oldest version that can hold a key."""
+        """The record of a key."""
         return _Record(
-            version=3 if key.public_key or key.operator else 2 if key.trader else 1,
+            version=_VERSION,
             key=key.key,
             secret=UNSET if key.public_key else key.secret,
             public_key=key.public_key or UNSET,
@@ -240,7 +239,7 @@ def revoked_keys(path: Path) -> list[str]:
 
 
 def beside(path: Path, suffix: str) -> Path:
-    """A file that belongs to the key file at ``path``.  Older programs would drop what they do not know from that."""
+    """A file that belongs to the key file at ``path``.  Each writer of that drops what it does not know."""
     return Path(f"{path.resolve()}.{suffix}")
 
 
