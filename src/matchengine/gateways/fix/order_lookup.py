@@ -63,7 +63,7 @@ async def _named(reader: ExchangeReader, name: str, symbol: str) -> pb.OrderResp
     if not may_hide_another:
         return newest
     # FIX requires a Symbol, which some clients fill with "[N/A]".
-    is_market = any(each.symbol == symbol for each in (await reader.instruments(symbol=symbol)).instruments)
+    is_market = bool((await reader.instruments(symbol=symbol)).instruments)
     return await find_order(reader, symbol, 0, name) if is_market else newest
 
 

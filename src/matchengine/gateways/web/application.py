@@ -229,7 +229,7 @@ async def _operate[P: Part](
 async def _empty_unless_signed(
     answer: Callable[[web.BaseRequest, str], Awaitable[web.Response]], request: web.BaseRequest, client: str
 ) -> web.Response:
-    """As up to version 0.3.0, where the route of the wallet's coins needed no signature."""
+    """The route of the wallet's coins also accepts a request without a signature, and lists no coins then."""
     return await answer(request, client) if "signature" in request.query else json_response([])
 
 

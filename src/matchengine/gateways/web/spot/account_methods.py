@@ -168,12 +168,8 @@ async def account(spot: Spot, call: Call) -> dict[str, Any]:
     reader = spot.server.reader_of(call)
     omit_zeros = call.parameters.flag("omitZeroBalances")
     found, rows = await read_account(reader, spot.server.settings.quote, omit_zeros=omit_zeros)
-    if found.HasField("overview"):
-        rates = commissions.highest_in(found.overview)
-    else:
-        rates = commissions.highest_of(await spot.market_data.recent_statuses(), found)
     return {
-        **commissions.of_account(rates),
+        **commissions.of_account(found.overview),
         "canTrade": not found.limits.blocked,
         # At Binance, these describe the account and not the key.
         "canWithdraw": spot.as_binance,

@@ -1,6 +1,5 @@
 """Fee rates in the forms that Binance has for them.  There are no taxes, discounts, or rates by side."""
 
-from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final
 
@@ -55,19 +54,9 @@ def of_market(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) 
     return {**standard, **others, "discount": _NO_DISCOUNT}
 
 
-def highest_in(overview: pb.AccountOverview) -> dict[str, Decimal]:
-    """The highest :func:`rates` of any market, as a node has found them."""
-    return {"maker": Decimal(overview.max_maker_fee) / _MILLION, "taker": Decimal(overview.max_taker_fee) / _MILLION}
-
-
-def highest_of(markets: Iterable[pb.InstrumentStatusResponse], account: pb.AccountResponse) -> dict[str, Decimal]:
-    """The highest :func:`rates` of these markets."""
-    known = [rates(market, account) for market in markets]
-    return {role: max((Decimal(each[role]) for each in known), default=ZERO) for role in _NO_RATES}
-
-
-def of_account(highest: dict[str, Decimal]) -> dict[str, Any]:
+def of_account(overview: pb.AccountOverview) -> dict[str, Any]:
     """The fields of ``account``, which has one pair of rates: the highest of any market, also in basis points."""
+    highest = {"maker": Decimal(overview.max_maker_fee) / _MILLION, "taker": Decimal(overview.max_taker_fee) / _MILLION}
     return {
         **{f"{role}Commission": round(rate * 10_000) for role, rate in highest.items()},
         "buyerCommission": 0,

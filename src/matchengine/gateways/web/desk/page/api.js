@@ -13,7 +13,7 @@ const REPEAT_MS = 1000;
 const PING = "ping";
 /** The code with which the gateway turns a request away unread, because its signature is too old. */
 const TOO_OLD = -1021;
-/** The status of a timeout at a proxy or an older gateway, after which the request may still take effect. */
+/** The status of a timeout at a proxy, after which the request may still take effect. */
 const TIMED_OUT = 408;
 /** The statuses of a request beyond a limit, which has had no effect. */
 const OVER_LIMIT = [418, 429];
@@ -51,7 +51,7 @@ export function useKey(signer) {
 
 /**
  * Equal bytes are one click, and the clock of a test venue may stand still.  So each request has a slightly different
- * window.  A parameter for this purpose would be refused if a resend reached an older gateway.
+ * window.
  */
 const randomWindow = () => (WINDOW_MS - Math.random() * 1000).toFixed(3);
 
