@@ -141,9 +141,9 @@ RAFT = (
             (F.SUCCESSION,), habits=like(narrow, fault_gap_us=500 * MS, think_us=40 * MS, disk_latency=(MS, 10 * MS)),
             seed=33),
     # --- reads ---
-    Planted("a read begins at the applied index", "thesis 6.4", "living sessions",
+    Planted("a read begins at the applied index", "thesis 6.4", "linearizable reads",
             edited(Leadership._begin_reads, {"self._core.log.commit": "self._core.log.applied"}), TRAPS, habits=hasty,
-            seed=15),
+            seed=21),
     Planted("answers to old heartbeats confirm new reads", "thesis 6.4", "confirmed reads",
             edited(Leadership.append_answered, {
                 "max(progress.acked_round, request.round)": "self.reads.newest"}),
