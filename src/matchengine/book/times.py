@@ -5,14 +5,14 @@ It recognizes NumPy's scalars without importing NumPy, which is optional.
 
 import sys
 from contextlib import suppress
-from datetime import UTC, datetime, time, timedelta
+from datetime import datetime, time, timedelta
 from typing import Any, Final
 
 from matchengine.book.arguments import as_whole, parse_whole
 from matchengine.book.scales import shown
 from matchengine.exchange.types import MAX_INT64
+from matchengine.util.times import EPOCH
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 #: The nanoseconds in the usual units of NumPy's times, by the end of the dtype's name.
 _NUMPY_UNITS: Final = {"[ns]": 1, "[us]": 10**3, "[ms]": 10**6, "[s]": 10**9}
@@ -32,7 +32,7 @@ def as_number(field: str, value: Any) -> Any:
     if isinstance(value, datetime):
         if value.utcoffset() is None:
             raise ValueError(f"{field}: {value} has no time zone; give it one, such as tzinfo=datetime.UTC")
-        return _pandas_nanoseconds(value) or (value - _EPOCH) // _MICROSECOND * 1000
+        return _pandas_nanoseconds(value) or (value - EPOCH) // _MICROSECOND * 1000
     if isinstance(value, timedelta):
         return _pandas_nanoseconds(value) or value // _MICROSECOND * 1000
     if isinstance(value, str):

@@ -1,7 +1,7 @@
 """``matchengine instrument set`` and ``matchengine instrument status``."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypedDict, cast, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, TypedDict, cast, get_type_hints
 
 from cyclopts import Parameter
 from rich.table import Table
@@ -19,6 +19,7 @@ from matchengine.cli.instrument_assets import (
 )
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, moment, phase_name, to_json
+from matchengine.util.times import SECOND_NS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import (
     RULE_RANGES,
@@ -30,8 +31,6 @@ from matchengine.venue.client.arguments import (
     time_of_day_ns,
 )
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
-
-_SECOND_NS: Final = 10**9
 
 
 def _time_of_day(_: Any, tokens: Any) -> int:
@@ -127,7 +126,7 @@ def set_(
     if phase is not None:
         rules["phase"] = phase_of(phase)
     if auction_time is not None:
-        rules["auction_time"] = auction_time * _SECOND_NS
+        rules["auction_time"] = auction_time * SECOND_NS
     assets = given_assets(given)
     if not (rules or assets or cancel_orders):
         complain("give at least one rule, for example --phase halted")
@@ -219,7 +218,7 @@ def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
         if field.name.endswith("_at"):
             rows.append((field.name.replace("_", " "), clock(value)))
         elif field.name == "auction_time":
-            rows.append(("auction time", f"{value / _SECOND_NS:g} s"))
+            rows.append(("auction time", f"{value / SECOND_NS:g} s"))
         elif field.name != "phase":
             rows.append((field.name.replace("_", " "), str(value).lower()))
     return rows

@@ -3,9 +3,11 @@
 import contextlib
 import re
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from decimal import Decimal
 from typing import Final, NamedTuple
+
+from matchengine.util.times import as_ms
 
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _CLOCK: Final = r"(?P<hour>\d\d?)(?P<rest>:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?P<half>[ap]m)?"
@@ -26,7 +28,6 @@ _FORMS: Final = [
 _COUNT: Final = re.compile(r"\d{1,19}([.,]\d{1,20})?", re.ASCII)
 _DATE_DIGITS: Final = 8
 _ROUNDED: Final = re.compile(r"\d[.,]?\d*e\+?\d+", re.ASCII)
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 #: Spreadsheets count days, of which this one is the epoch.
 _EPOCH_DAY: Final = 25_569
 _DAY_S: Final = 86_400
@@ -79,7 +80,7 @@ def _time_ms(parts: re.Match[str], day: str, month: str) -> int | None:
             hour = hour % 12 + 12 * (parts["half"] == "pm")
         year = parts["year"] if len(parts["year"]) == 4 else datetime.strptime(parts["year"], "%y").year  # noqa: DTZ007
         text = f"{year}-{number:02}-{day:0>2}T{hour:02}{parts['rest'] or ':00'}{parts['offset'] or 'Z'}"
-        return (datetime.fromisoformat(text) - _EPOCH) // timedelta(milliseconds=1)
+        return as_ms(datetime.fromisoformat(text))
     return None
 
 

@@ -26,6 +26,7 @@ from matchengine.exchange.calendars import (
     pack_change,
 )
 from matchengine.exchange.types import A_DAY, MAX_INT64, Phase
+from matchengine.util.times import SECOND_NS
 
 logger = logging.getLogger(__name__)
 
@@ -47,8 +48,7 @@ _SHORT_WEEKDAYS: Final = tuple(name[:3] for name in _WEEKDAYS)
 _PHASE: Final = re.compile(r"(\d\d?):([0-5]\d)(?::([0-5]\d))? +(\S+)", re.ASCII)
 #: The beginning of an entry of ``phases`` that names its own days: a colon that is not that of a time.
 _SPECIAL: Final = re.compile(r"(?!\s*\d{1,3}:)[^:]*:", re.ASCII)
-_SECOND_NS: Final = 10**9
-_DAY_S: Final = A_DAY // _SECOND_NS
+_DAY_S: Final = A_DAY // SECOND_NS
 _ONE_DAY: Final = timedelta(days=1)
 _SHOWN: Final = 40
 
@@ -122,7 +122,7 @@ class TradingDays:
 
     def _instants(self, since: int, until: int) -> Iterator[Instant]:
         """Those from a whole trading day before ``since`` on."""
-        day, last = datetime.fromtimestamp(since // _SECOND_NS, self._zone).date() - _ONE_DAY, -MAX_INT64
+        day, last = datetime.fromtimestamp(since // SECOND_NS, self._zone).date() - _ONE_DAY, -MAX_INT64
         while not self._changes(day):
             day -= _ONE_DAY
         while self._moment(day, -_DAY_S) <= until:
@@ -148,7 +148,7 @@ class TradingDays:
         # It is empty unless the clocks jump over the local time, which they do within it.
         around = range(other, first)
         jump = bisect_left(around, local, key=lambda at: datetime.fromtimestamp(at, self._zone).replace(tzinfo=None))
-        return (first - len(around) + jump) * _SECOND_NS
+        return (first - len(around) + jump) * SECOND_NS
 
 
 def extensions(calendars: Calendars, now: int) -> list[bytes]:

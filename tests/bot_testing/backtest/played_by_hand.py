@@ -12,7 +12,7 @@ from matchengine.bot_testing.backtest.market import market_of_candles
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
 from matchengine.bot_testing.backtest.stepped_venue import SteppedVenue
-from matchengine.bot_testing.backtest.times import as_datetime, as_ms
+from matchengine.util.times import as_ms, from_ms
 from signed_requests import rest_request
 
 #: 2024-03-01.
@@ -63,7 +63,7 @@ class Hand:
 
     def report(self, *, has_ended_early=False, blocked=(), listening=(), **circumstances):
         conduct = Conduct(Connections(blocked=blocked, listening=listening), [], [], 0)
-        began = as_datetime(self.market.start_ms)
+        began = from_ms(self.market.start_ms)
         played = self.venue.played_candles()
         results = collect(self.venue, "alice", began=began, ending="the end", conduct=conduct, played=played)
         doubts = find_doubts(

@@ -21,12 +21,12 @@ from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.report_data import as_json, closed_trades_csv
 from matchengine.bot_testing.backtest.results import Conduct, RunRecord, results_of
-from matchengine.bot_testing.backtest.times import as_ms
 from matchengine.bot_testing.embedded.records import Fill, FuturesFill
 from matchengine.up.flows.candle_file import CandleFile, FileCandle
 from matchengine.up.flows.candle_flow import PlayedCandles
 from matchengine.up.venue_file.model import CandleFlow, InstrumentEntry
 from matchengine.up.venue_file.reading import read_venue
+from matchengine.util.times import as_ms
 from matchengine.v1 import exchange_pb2 as pb
 
 ONE = Decimal(1)

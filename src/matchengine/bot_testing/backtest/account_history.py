@@ -8,7 +8,7 @@ which gives the same equity as realized plus unrealized profit.
 import heapq
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final, Literal, NamedTuple
 
@@ -17,6 +17,7 @@ from matchengine.gateways.web.market.markets import futures_name, is_perpetual
 from matchengine.gateways.web.server.numbers import ZERO
 from matchengine.sync import ExchangeReader
 from matchengine.up.venue_file.rehearsal import rule_of
+from matchengine.util.times import from_ns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.account_fees import fees_in
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
@@ -24,7 +25,6 @@ from matchengine.venue.typed_records import ReportType
 
 type Cause = Literal["funding", "liquidation", "other"]
 
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _CAUSES_OF_EVENTS: Final[dict[int, Cause]] = {
     pb.FUTURES_EVENT_FUNDING: "funding",
     pb.FUTURES_EVENT_INSURANCE_CLEAR: "liquidation",
@@ -116,7 +116,7 @@ def read_account(
             if row.kind == pb.CHANGE_KIND_DEPOSIT:
                 funds[row.asset] += Decimal(row.amount)
             elif row.kind != pb.CHANGE_KIND_FUTURES_TRANSFER:
-                changes.append(Change(_time(row.exchange_time), row.asset, Decimal(row.amount)))
+                changes.append(Change(from_ns(row.exchange_time), row.asset, Decimal(row.amount)))
     return dict(funds), sorted(changes, key=lambda each: each.time)
 
 
@@ -154,7 +154,7 @@ def wallet_changes(reports: Iterable[pb.Report]) -> Iterator[Change]:
         if report.exec_type == ReportType.TRADE:
             closing = [*(each for each in closing if _are_liquidated_together(each, report)), report]
         elif cause := _CAUSES_OF_EVENTS.get(event.event):
-            payment = Change(_time(report.exchange_time), event.asset, Decimal(event.amount), cause)
+            payment = Change(from_ns(report.exchange_time), event.asset, Decimal(event.amount), cause)
             if cause == "liquidation" and closing:
                 yield from _shares_of(payment, closing)
             else:
@@ -178,7 +178,3 @@ def _shares_of(payment: Change, fills: Sequence[pb.Report]) -> Iterator[Change]:
 def _caused_by(report: pb.Report, payment: Change) -> Change:
     side = POSITION_SIDES.get(report.futures.position_side, "")
     return payment._replace(contract=report.symbol, position_side=side)
-
-
-def _time(time_ns: int) -> datetime:
-    return _EPOCH + timedelta(microseconds=time_ns // 1000)

@@ -11,9 +11,9 @@ from typing import Any
 from matchengine.bot_testing.backtest.figures import Point
 from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.results import Results
-from matchengine.bot_testing.backtest.times import as_ms
 from matchengine.bot_testing.embedded.records import Fill, FuturesFill
 from matchengine.gateways.web.server.numbers import short
+from matchengine.util.times import as_ms
 from matchengine.v1 import exchange_pb2 as pb
 
 

@@ -12,8 +12,8 @@ from matchengine.gateways.web.market.candles import DAY_MS, INTERVALS, interval_
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS
 from matchengine.up.flows.candle_flow import offset_of
 from matchengine.up.flows.candle_path import CLOSE
+from matchengine.util.times import MINUTE_MS
 
-_MINUTE_MS: Final = 60_000
 _HOUR_MS: Final = 3_600_000
 
 
@@ -122,7 +122,7 @@ class Demands:
         look_ms = self._last_looks_ms[symbol, interval].get(start_ms, 0)
         has_seen_close = (symbol, interval) in self._candle_streams or look_ms >= offset_of(CLOSE, length_ms)
         # The close brings the whole volume, and a delay of less than a minute is not worth a doubt.
-        return max(0, length_ms - _MINUTE_MS) if has_seen_close else look_ms
+        return max(0, length_ms - MINUTE_MS) if has_seen_close else look_ms
 
     def _timelines(self, named: str) -> list[tuple[str, Timeline]]:
         """Of the market that a request names, or of all if it names none."""

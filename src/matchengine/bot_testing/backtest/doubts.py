@@ -22,7 +22,6 @@ from matchengine.bot_testing.backtest.inside.file_uses import BotFiles
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.results import Results, count_liquidations
-from matchengine.bot_testing.backtest.times import as_datetime, as_ms, minute
 from matchengine.bot_testing.backtest.valuation import DECIMALS
 from matchengine.bot_testing.embedded.records import Fill, FuturesFill
 from matchengine.gateways.web.market.candles import interval_start
@@ -31,6 +30,7 @@ from matchengine.gateways.web.server.numbers import ZERO, short, total
 from matchengine.up.flows.candle_file import FileCandle
 from matchengine.up.flows.funding_file import USUAL_PERIOD_MS
 from matchengine.up.venue_file.model import CandleFlow
+from matchengine.util.times import as_ms, from_ms, minute
 from matchengine.v1 import exchange_pb2 as pb
 
 #: The bot's fills in a candle are large if they exceed this share of the candle's volume.
@@ -162,7 +162,7 @@ class _Run:
             count = len(left) + len(results.open_orders)
             if results.open_orders:
                 left.append(_counted(len(results.open_orders), "open order"))
-            played = (results.ended - results.began) / (as_datetime(self._market.end_ms) - results.began)
+            played = (results.ended - results.began) / (from_ms(self._market.end_ms) - results.began)
             text = (
                 f"The bot ended at {minute(results.ended)}, after {_percent(played)} of the run, and the market "
                 f"ended with it. It left {_listed(left) or 'nothing open'}."
@@ -217,7 +217,7 @@ class _Run:
         )
         yield from self._of_fills(
             "gap",
-            [each for each in fills if each.candle is None and each.fill.time < as_datetime(self._market.end_ms)],
+            [each for each in fills if each.candle is None and each.fill.time < from_ms(self._market.end_ms)],
             "came in a gap of the files, at the price before the gap",
             "Download the missing candles, or end the run before the gap (--until).",
         )
@@ -459,7 +459,7 @@ class _Run:
             if unrated := self._fundings_without_rate(history):
                 text = (
                     f"{_counted(len(unrated), 'funding')} in {history.market.name} cost nothing, because the files "
-                    f"have no rate, first at {minute(as_datetime(unrated[0]))}."
+                    f"have no rate, first at {minute(from_ms(unrated[0]))}."
                 )
                 yield Doubt("funding", len(unrated), text, remedy)
 
@@ -506,7 +506,7 @@ def _of_candles(
     if unique := sorted(set(candles)):
         first_ms, _ = unique[0]
         names = _listed(name for _, name in unique)
-        text = f"{_counted(len(unique), 'candle')} of {names}, first at {minute(as_datetime(first_ms))}, {what}."
+        text = f"{_counted(len(unique), 'candle')} of {names}, first at {minute(from_ms(first_ms))}, {what}."
         yield Doubt(kind, len(unique), text, remedy, amount=amount)
 
 

@@ -11,9 +11,9 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from matchengine.bot_testing.backtest.price_history import PriceHistory
-from matchengine.bot_testing.backtest.times import as_datetime
 from matchengine.gateways.web.server.numbers import NS_IN_MS, ZERO
 from matchengine.sync import ExchangeReader
+from matchengine.util.times import from_ms
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
@@ -96,7 +96,7 @@ def _are_rivals(one: Exit, other: Exit) -> bool:
 
 
 def _stake(winner: Exit, rivals: Sequence[Exit], history: PriceHistory) -> Decimal:
-    candle = history.candle_at(as_datetime(winner.changed_ms))
+    candle = history.candle_at(from_ms(winner.changed_ms))
     if candle is None:
         return ZERO
     tick = history.played.tick

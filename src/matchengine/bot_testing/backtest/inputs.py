@@ -13,11 +13,11 @@ from matchengine.bot_testing.backtest.inside.masking import masked
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.results import Results
-from matchengine.bot_testing.backtest.times import as_datetime
 from matchengine.exchange.types import WHOLE_RATE
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.up.flows.candle_file import matching_files
 from matchengine.up.venue_file.model import CandleFlow, FillRule
+from matchengine.util.times import from_ms
 
 
 class MarketInputs(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ def _of_market(results: Results, market: MarketPlan, history: PriceHistory, flow
         files=_names(flow.paths),
         marks=_names(flow.marks),
         funding=_names(flow.funding),
-        history_from=as_datetime(market.timelines[symbol].first_ms).isoformat(),
+        history_from=from_ms(market.timelines[symbol].first_ms).isoformat(),
         missing_candles=max(0, expected - len(history.ending_between(results.began, results.ended))),
         has_taker_volume=bool(history.played.file.sums),
         fills=flow.fills or "touch",

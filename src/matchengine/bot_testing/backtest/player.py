@@ -18,10 +18,10 @@ from matchengine.bot_testing.backtest.stream_schedule import StreamSchedule
 from matchengine.bot_testing.embedded.advances import PROGRESS_S
 from matchengine.errors import InputError
 from matchengine.up.flows.file_dates import date_text
+from matchengine.util.times import MINUTE_MS
 
-_MINUTE_MS: Final = 60_000
 #: A long sleep passes in parts, between which progress is shown and Ctrl-C is noticed.
-_MAX_ADVANCE_MS: Final = 240 * _MINUTE_MS
+_MAX_ADVANCE_MS: Final = 240 * MINUTE_MS
 #: Longer than the watchdog takes to free the threads of a launcher, one of which is blocked in a wait for the trader.
 _LAUNCHER_S: Final = 3
 _SEVERAL_PROCESSES: Final = (
@@ -194,5 +194,5 @@ class Player:
         if share and now_s >= self._shown_s + PROGRESS_S:
             self._shown_s = now_s
             left = timedelta(seconds=round((now_s - self._began_s) * (1 - share) / share))
-            estimate = f", about {left} left" if self.now_ms > self._market.start_ms + _MINUTE_MS else ""
+            estimate = f", about {left} left" if self.now_ms > self._market.start_ms + MINUTE_MS else ""
             self._on_progress(f"at {date_text(self.now_ms)}: {share:.0%}{estimate}")

@@ -12,12 +12,12 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from matchengine.bot_testing.backtest.account_history import Close, MarketTerms
-from matchengine.bot_testing.backtest.times import as_datetime, as_ms
 from matchengine.gateways.web.market.candles import INTERVALS
 from matchengine.gateways.web.server.numbers import milliseconds
 from matchengine.sync import ExchangeReader
 from matchengine.up.flows.candle_file import CandleFile, FileCandle
 from matchengine.up.flows.candle_flow import PlayedCandles
+from matchengine.util.times import as_ms, from_ms
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
 _TIME: Final = attrgetter("time_ms")
@@ -63,7 +63,7 @@ class PriceHistory(NamedTuple):
         name = self.market.name
         length_ms = self.length_ms
         for candle in self.ending_between(began, ended):
-            yield Close(as_datetime(self.start_ms(candle) + length_ms), name, candle.close * self.played.tick)
+            yield Close(from_ms(self.start_ms(candle) + length_ms), name, candle.close * self.played.tick)
         yield Close(ended, name, self.last_price)
 
 

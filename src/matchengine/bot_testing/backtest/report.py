@@ -12,11 +12,11 @@ from matchengine.bot_testing.backtest.doubts import Doubt
 from matchengine.bot_testing.backtest.figures import Point
 from matchengine.bot_testing.backtest.inputs import Inputs, MarketInputs
 from matchengine.bot_testing.backtest.results import Results
-from matchengine.bot_testing.backtest.times import as_datetime, minute
 from matchengine.bot_testing.backtest.trades import Trade
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, short
 from matchengine.util.printable import printable
 from matchengine.util.table_lines import table_lines
+from matchengine.util.times import from_ms, minute
 from matchengine.v1 import exchange_pb2 as pb
 
 MODEL_LIMITS: Final = (
@@ -198,7 +198,7 @@ def _still_open(results: Results) -> Iterator[str]:
 def warnings(results: Results) -> list[str]:
     """What went wrong in the run, a sentence each."""
     lines = [
-        f"The thread {each.thread} died at {minute(as_datetime(each.time_ms))} of {each.error} in {each.place}."
+        f"The thread {each.thread} died at {minute(from_ms(each.time_ms))} of {each.error} in {each.place}."
         for each in results.deaths[:_MAX_DEATHS]
     ]
     if len(results.deaths) > _MAX_DEATHS:

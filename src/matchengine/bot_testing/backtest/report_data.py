@@ -10,11 +10,11 @@ from matchengine.bot_testing.backtest.doubts import Doubt
 from matchengine.bot_testing.backtest.figures import Part, Point
 from matchengine.bot_testing.backtest.report import MODEL_LIMITS, Report, gain_of, profit_of
 from matchengine.bot_testing.backtest.results import Results
-from matchengine.bot_testing.backtest.times import as_datetime
 from matchengine.bot_testing.backtest.trades import Trade
 from matchengine.bot_testing.embedded import records
 from matchengine.gateways.web.server.numbers import short
 from matchengine.util.printable import spreadsheet_csv, spreadsheet_text
+from matchengine.util.times import from_ms
 
 _FILL_COLUMNS: Final = ("time", *(name for name in records.FuturesFill.__struct_fields__ if name != "time"))
 
@@ -68,7 +68,7 @@ def as_json(report: Report) -> dict[str, Any]:
         "dead_threads": [
             {
                 "name": each.thread,
-                "time": as_datetime(each.time_ms).isoformat(),
+                "time": from_ms(each.time_ms).isoformat(),
                 "error": each.error,
                 "place": each.place,
                 "traceback": each.traceback,

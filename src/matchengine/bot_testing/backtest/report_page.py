@@ -16,8 +16,8 @@ from matchengine.bot_testing.backtest.chart_data import chart_data
 from matchengine.bot_testing.backtest.doubts import Doubt
 from matchengine.bot_testing.backtest.report import Report, Table
 from matchengine.bot_testing.backtest.results import Results
-from matchengine.bot_testing.backtest.times import as_ms
 from matchengine.util.printable import printable
+from matchengine.util.times import as_ms
 
 _OWN_FILES: Final = files("matchengine.bot_testing.backtest") / "page"
 _UPLOT: Final = files("matchengine.gateways.web.desk") / "page" / "uplot"

@@ -32,13 +32,13 @@ from matchengine.bot_testing.backtest.player import Player
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
 from matchengine.bot_testing.backtest.stepped_venue import SteppedVenue
-from matchengine.bot_testing.backtest.times import as_datetime
 from matchengine.bot_testing.bot_start.inside.destinations import is_binance
 from matchengine.bot_testing.bot_start.preparation import prepare_bot
 from matchengine.errors import InputError
 from matchengine.up.flows.walks import LEGS
 from matchengine.util import interruptible, system
 from matchengine.util.scratch import scratch_directory
+from matchengine.util.times import from_ms
 
 _POLL_S: Final = 0.1
 #: The real time that the bot has to end after its Ctrl-C.
@@ -83,7 +83,7 @@ def run_backtest(
     market: MarketPlan, settings: BacktestSettings, on_progress: Callable[[str], None]
 ) -> tuple[Report, Ending]:
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
-    began = as_datetime(market.start_ms)
+    began = from_ms(market.start_ms)
     with ExitStack() as stack:
         venue = SteppedVenue.of(market.file, market.start_ms)
         venue.on_progress = on_progress
@@ -130,7 +130,7 @@ class _Run:
         directory = Path(stack.enter_context(scratch_directory()))
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._player = Player(venue, market, listener, on_progress)
-        self._messages = Messages(lambda: as_datetime(self._player.now_ms))
+        self._messages = Messages(lambda: from_ms(self._player.now_ms))
         self._demands = Demands(market, lambda: self._player.now_ms)
         venue.tell_requests(self._demands.note_request)
         self._unused = venue.rest_unused_markets()

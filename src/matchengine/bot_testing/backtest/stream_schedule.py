@@ -9,9 +9,9 @@ from typing import Final
 
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.up.flows.candle_flow import FollowedCandles
+from matchengine.util.times import MINUTE_MS
 
 _SECOND_MS: Final = 1000
-_MINUTE_MS: Final = 60_000
 _MOVES_IN_CANDLE: Final = 60
 #: A thinned stream has an update when the price has moved by this share, which is Binance's usual fee in spot.
 _NOTICEABLE_MOVE: Final = 0.001
@@ -54,12 +54,12 @@ class StreamSchedule:
     def _next_of(self, stream: str, now_ms: int) -> int:
         name, _, kind = stream.rpartition("@")
         if kind == "userData":
-            return _next_multiple(min(self._candle_ms, _MINUTE_MS), now_ms)
+            return _next_multiple(min(self._candle_ms, MINUTE_MS), now_ms)
         if kind == "kline_1s":
             return _next_multiple(_SECOND_MS, now_ms)
         if kind.startswith("kline_"):
             # A candle of the stream can end between two moves of the files' longer candles.
-            return min(self._next_thinned_ms(name, now_ms), _next_multiple(_MINUTE_MS, now_ms))
+            return min(self._next_thinned_ms(name, now_ms), _next_multiple(MINUTE_MS, now_ms))
         if self._is_quick:
             return self._next_thinned_ms(name, now_ms)
         return _next_multiple(self._move_ms, now_ms)
@@ -67,16 +67,16 @@ class StreamSchedule:
     def _next_thinned_ms(self, name: str, now_ms: int) -> int:
         if self._move_ms >= _MAX_SILENCE_MS:
             return _next_multiple(self._move_ms, now_ms)
-        minute_ms = now_ms - now_ms % _MINUTE_MS
+        minute_ms = now_ms - now_ms % MINUTE_MS
         if minute_ms != self._minute_ms:
             self._minute_ms = minute_ms
             self._updates_ms.clear()
         if name not in self._updates_ms:
             self._updates_ms[name] = self._plan_minute(name)
-        return next((each for each in self._updates_ms[name] if each > now_ms), minute_ms + _MINUTE_MS)
+        return next((each for each in self._updates_ms[name] if each > now_ms), minute_ms + MINUTE_MS)
 
     def _plan_minute(self, name: str) -> Sequence[int]:
-        times_ms = range(self._minute_ms, self._minute_ms + _MINUTE_MS, self._move_ms)
+        times_ms = range(self._minute_ms, self._minute_ms + MINUTE_MS, self._move_ms)
         is_of_all_markets = name.startswith("!")
         flows = [flow for flow in self._flows if is_of_all_markets or futures_name(flow.symbol).lower() == name]
         if not flows:  # only a market that follows files knows its coming prices

@@ -8,11 +8,11 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import Final
 
 from matchengine.up.flows.clock import VenueClock
 from matchengine.util import interruptible, real_time
+from matchengine.util.times import from_ns, minute
 
 #: The real time before the first line of progress, and between two of them.
 PROGRESS_S: Final = 5.0
@@ -68,11 +68,7 @@ class Advances:
         begin_ns, goal_ns = self._span_ns
         now_ns = self._clock.now_ns()
         percent = 100 * (now_ns - begin_ns) // (goal_ns - begin_ns) if now_ns < goal_ns else 100
-        return f"advancing to {_minute(goal_ns)}: {percent}%, at {_minute(now_ns)}"
-
-
-def _minute(time_ns: int) -> str:
-    return f"{datetime.fromtimestamp(time_ns // 10**9, UTC):%Y-%m-%d %H:%M}"
+        return f"advancing to {minute(from_ns(goal_ns))}: {percent}%, at {minute(from_ns(now_ns))}"
 
 
 def wait_with_progress[T](future: Future[T], progress: Callable[[], str], show: Callable[[str], None]) -> T:

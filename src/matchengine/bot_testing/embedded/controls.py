@@ -8,7 +8,7 @@ import inspect
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind, proxy_fault
@@ -21,6 +21,7 @@ from matchengine.up.flows.flows import InstrumentFlow, RecordedOrders, Simulated
 from matchengine.up.flows.node_access import NodeAccess
 from matchengine.up.flows.price_mover import PriceMover
 from matchengine.up.venue_file.model import clock_time_ns
+from matchengine.util.times import from_ns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import phase_of, whole_number
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
     # The command line lists the controls without the packages of the web gateway.
     from matchengine.bot_testing.embedded.faults.interference import Interference
 
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _UNITS_S: Final = {"days": 86_400, "hours": 3600, "minutes": 60, "seconds": 1}
 #: A longer advance is a mistake of units, and cannot be undone.
 _MAX_ADVANCE_DAYS: Final = 3660
@@ -249,7 +249,7 @@ class Controls:
 
     async def now(self) -> datetime:
         """Return the market's current time, in UTC."""
-        return _EPOCH + timedelta(microseconds=self._clock.now_ns() // 1000)
+        return from_ns(self._clock.now_ns())
 
     async def advance(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0, to: datetime | None = None

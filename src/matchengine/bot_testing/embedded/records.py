@@ -1,11 +1,12 @@
 """The records that the views of a test venue return.  ``testing.records`` offers them to users."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final, Literal, Self
 
 import msgspec
 
+from matchengine.util.times import from_ns
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2
 from matchengine.venue.client.exchange import BUY, SELL
@@ -88,7 +89,7 @@ class Fill(_Record, frozen=True):
             "is_maker": report.liquidity != pb.LIQUIDITY_TAKER,
             "order_id": report.order_id,
             "cl_ord_id": report.text_id or str(report.cl_ord_id),
-            "time": datetime.fromtimestamp(0, UTC) + timedelta(microseconds=report.exchange_time // 1000),
+            "time": from_ns(report.exchange_time),
         }
 
 

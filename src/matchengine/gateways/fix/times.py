@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Final
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+from matchengine.util.times import EPOCH, SECOND_NS
+
 _SECOND: Final = timedelta(seconds=1)
-_SECOND_NS: Final = 1_000_000_000
 _MS_NS: Final = 1_000_000
 
 
@@ -19,19 +19,19 @@ def format_time(time_ns: int) -> str:
 # Nearly all messages are made in the same few seconds.
 @lru_cache(maxsize=16)
 def _format_second(seconds: int) -> str:
-    return f"{_EPOCH + timedelta(seconds=seconds):%Y%m%d-%H:%M:%S}"
+    return f"{EPOCH + timedelta(seconds=seconds):%Y%m%d-%H:%M:%S}"
 
 
 # Clients that send much have the same time in many messages.
 @lru_cache(maxsize=256)
 def parse_time(text: str) -> int:
     """Nanoseconds; ValueError for a text that is not a time.  A leap second is the first second of the next minute."""
-    return _parse_second(text[:17]) * _SECOND_NS + int(text[18:27].ljust(9, "0"))
+    return _parse_second(text[:17]) * SECOND_NS + int(text[18:27].ljust(9, "0"))
 
 
 def resolution_of(text: str) -> int:
     """By how many nanoseconds a timestamp may have been rounded down."""
-    return _MS_NS if "." in text else _SECOND_NS
+    return _MS_NS if "." in text else SECOND_NS
 
 
 @lru_cache(maxsize=256)
@@ -41,10 +41,10 @@ def _parse_second(text: str) -> int:
     time = datetime(
         int(text[:4]), int(text[4:6]), int(text[6:8]), int(text[9:11]), int(text[12:14]), second - leap, tzinfo=UTC
     )
-    return (time - _EPOCH) // _SECOND + leap
+    return (time - EPOCH) // _SECOND + leap
 
 
 def parse_date(text: str) -> int:
     """The end of a day (UTC) in nanoseconds; ValueError for a text that is not a date."""
     day = datetime(int(text[:4]), int(text[4:6]), int(text[6:8]), tzinfo=UTC)
-    return ((day - _EPOCH) // _SECOND + 86_400) * _SECOND_NS
+    return ((day - EPOCH) // _SECOND + 86_400) * SECOND_NS

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from itertools import pairwise
@@ -14,6 +14,7 @@ from matchengine.exchange.types import MAX_INT64, Side
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE
 from matchengine.readers.recordings.workload import MAX_UINT64
 from matchengine.readers.table_reader import CellParser, TableReader, TableWithHeader, one_of, optional
+from matchengine.util.times import EPOCH
 
 REQUIRED: Final = ("ts_recv", "ts_event", "instrument_id", "action", "side", "price", "size", "order_id", "sequence")
 SIDES: Final = {"B": Side.BUY, "A": Side.SELL}
@@ -32,7 +33,6 @@ _NO_PRICE: Final = str(MAX_INT64)
 _PRETTY_TIME: Final = re.compile(
     r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d(?::?\d\d)?)?", re.ASCII | re.IGNORECASE
 )
-_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 
 
 class Row(NamedTuple):
@@ -145,7 +145,7 @@ def _time_ns(text: str) -> int:
     elif parts := _PRETTY_TIME.fullmatch(text):
         # A datetime has only microseconds.
         whole, fraction, zone = parts.groups()
-        seconds = (datetime.fromisoformat(f"{whole}{zone or 'Z'}".upper()) - _EPOCH) // timedelta(seconds=1)
+        seconds = (datetime.fromisoformat(f"{whole}{zone or 'Z'}".upper()) - EPOCH) // timedelta(seconds=1)
         time_ns = seconds * 10**9 + int((fraction or "").ljust(9, "0"))
     else:
         raise ValueError("is not a time such as 2025-07-17T08:05:03.360842448Z or 1752739503360842448")

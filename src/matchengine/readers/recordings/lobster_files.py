@@ -19,12 +19,12 @@ from matchengine.readers.files import find_file
 from matchengine.readers.recordings.order_entry import MAX_ORDER_ID, MAX_SIZE, BookLevels, Part, rank_of
 from matchengine.readers.table_reader import CellParser, TableReader, TableWithoutHeader
 from matchengine.readers.table_text import TableText
+from matchengine.util.times import SECOND_NS
 
 _DIRECTIONS: Final = {1: Side.BUY, -1: Side.SELL}
 _LAST_KIND: Final = 7
 _KIND_IN_NAME: Final = re.compile("message|orderbook", re.IGNORECASE)
 MAX_LEVELS: Final = 1000
-_NANOSECONDS: Final = 10**9
 
 
 class LobsterFiles(NamedTuple):
@@ -93,7 +93,7 @@ def find_pair(path: Path) -> LobsterFiles:
 
 def parse_seconds(table: TableReader, text: str) -> int:
     """The parser for seconds after midnight; gives nanoseconds."""
-    time_ns = round(Decimal(table.decimal(text)) * _NANOSECONDS)
+    time_ns = round(Decimal(table.decimal(text)) * SECOND_NS)
     if abs(time_ns) > MAX_INT64:
         raise ValueError("is not a time in seconds after midnight")
     return time_ns

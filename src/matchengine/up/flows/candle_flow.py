@@ -38,11 +38,11 @@ from matchengine.up.flows.quiet_run import QuietRun
 from matchengine.up.flows.served_past import ServedPast, UntradedCandles, untraded_candles
 from matchengine.up.flows.stages import needs_stages, stage_length, with_limits_passed
 from matchengine.up.venue_file.model import CandleFlow
+from matchengine.util.times import MINUTE_MS
 from matchengine.v1 import exchange_pb2 as pb
 
 CANDLES_ENDED: Final = "the candles have ended"
 _TURN_S: Final = 1.0
-_MINUTE_MS: Final = 60_000
 #: The close is reached so long before the end, so that a busy machine or an election does not make it miss its candle.
 _CLOSE_MS: Final = 5000
 #: So long before the end, the close is traded again if a user has traded since.  A test venue needs only a millisecond.
@@ -230,7 +230,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if not (self._is_advancing or self._is_resting):
             return next_ms
         # Nobody can act during an advance, so the moments of one candle and one minute share a turn.
-        minute_end_ms = (next_ms // _MINUTE_MS + 1) * _MINUTE_MS
+        minute_end_ms = (next_ms // MINUTE_MS + 1) * MINUTE_MS
         return offsets_ms[bisect_left(offsets_ms, minute_end_ms) - 1]
 
     # --- turns -----------------------------------------------------------------------------

@@ -6,9 +6,9 @@ changes only at a start.  A restart continues where the furthest of them has sto
 
 import math
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from matchengine.errors import InputError
 from matchengine.gateways.web.market.candles import INTERVALS, interval_start
@@ -16,14 +16,12 @@ from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.up.flows.candle_file import CandleFile
 from matchengine.up.flows.events import OnEvent, VenueEvent
 from matchengine.up.venue_file.model import CandleFlow
-
-_MINUTE_MS: Final = 60_000
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+from matchengine.util.times import MINUTE_MS, from_ms, minute
 
 
 def date_text(time_ms: int) -> str:
     """A time of a file, for a message."""
-    return f"{_EPOCH + timedelta(milliseconds=time_ms):%Y-%m-%d %H:%M}"
+    return minute(from_ms(time_ms))
 
 
 class StoppedAt(NamedTuple):
@@ -52,7 +50,7 @@ class FileDates:
         #: The file's time at which the past ends.
         self.live_ms = self.first_ms + self.past_ms
         if self.live_ms > self.end_ms:
-            covered = f"{(self.end_ms - self.first_ms) / _MINUTE_MS:.15g}m"
+            covered = f"{(self.end_ms - self.first_ms) / MINUTE_MS:.15g}m"
             raise InputError(f"{flow.name}: covers only {covered}, which is less than the past of {symbol}")
         self._calendar = _Calendar([self], lambda _text: None)
 

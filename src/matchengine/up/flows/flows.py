@@ -36,6 +36,7 @@ from matchengine.up.flows.recording import Recording
 from matchengine.up.traders.agents import Agents, MarketSettings
 from matchengine.up.traders.market import order_grid, short_stakes, top_ups
 from matchengine.up.venue_file.model import SimulatedFlow, first_account
+from matchengine.util.times import SECOND_NS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 
@@ -45,9 +46,8 @@ _RETRY_S: Final = 0.5
 #: Rejections that are no fault of the file.
 _USUAL: Final = frozenset({Reason.NOT_IN_THIS_PHASE.name, Reason.INSUFFICIENT_FUNDS.name})
 _PRICE: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
-_SECOND_NS: Final = 10**9
 #: A past or an advance has a turn in each minute of its last two hours; before them, one in five minutes.
-_MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * _SECOND_NS for minutes in (1, 120, 5))
+_MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * SECOND_NS for minutes in (1, 120, 5))
 _RECORDED_TURN_S: Final = 0.1
 _MAX_RECORDED: Final = 1000
 #: Of each asset: a recording has no limit of its own.
@@ -136,7 +136,7 @@ class InstrumentFlow(ABC):
         self.follow(ClusterAccess(addresses), _MachineClock(), is_live=True)
         try:
             while due_ns := self.due_ns():
-                await asyncio.sleep((due_ns - time.time_ns()) / _SECOND_NS)
+                await asyncio.sleep((due_ns - time.time_ns()) / SECOND_NS)
                 await self.run_due()
         finally:
             await self._access.close()
@@ -172,12 +172,12 @@ class InstrumentFlow(ABC):
     def _pause_ns(self) -> int:
         """Between two turns.  A fast clock makes turns longer, not more frequent, as long as each minute has one."""
         pause_s = max(self._turn_s, _RETRY_S * self._is_waiting) * max(1, self._clock.speed)
-        return min(int(pause_s * _SECOND_NS), _MINUTE_NS)
+        return min(int(pause_s * SECOND_NS), _MINUTE_NS)
 
     async def run_due(self) -> None:
         """See :class:`clock.Timer`."""
         due_ns = self.due_ns()
-        seconds = (due_ns - self._turned_ns) / _SECOND_NS if self._turned_ns and not self._is_waiting else self._turn_s
+        seconds = (due_ns - self._turned_ns) / SECOND_NS if self._turned_ns and not self._is_waiting else self._turn_s
         now_ns = self._clock.now_ns()
         try:
             self._is_waiting = not await self._take_turn(seconds)
@@ -238,7 +238,7 @@ class SimulatedTraders(InstrumentFlow):
 
     def plan_past(self, end_ns: int) -> int:
         """See :class:`InstrumentFlow`."""
-        return end_ns - self._flow.past_s * _SECOND_NS
+        return end_ns - self._flow.past_s * SECOND_NS
 
     def jump(self, factor: float) -> None:
         """Multiply the price at the next turn."""

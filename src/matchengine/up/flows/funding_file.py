@@ -18,11 +18,11 @@ from matchengine.up.flows.candle_formats import read_as_csv
 from matchengine.up.flows.events import OnEvent, VenueEvent
 from matchengine.up.flows.file_dates import date_text
 from matchengine.up.venue_file.model import name_of_files
+from matchengine.util.times import MINUTE_MS
 
 HOUR_MS: Final = 3_600_000
 #: Binance pays most contracts this often.
 USUAL_PERIOD_MS: Final = 8 * HOUR_MS
-_MINUTE_MS: Final = 60_000
 #: Binance's downloads, its API, and freqtrade, which stores a rate as the open of a candle.
 _RATES: Final = ("last_funding_rate", "funding_rate", "open")
 _TIMES: Final = ("calc_time", "funding_time", "timestamp", "date", "time")
@@ -98,7 +98,7 @@ def _rows(table: TableWithHeader) -> Iterator[tuple[int, int, int]]:
         raise InputError(f"{table.path}: {error}") from None
     for (line, _, rate), time_ms in zip(rows, times_ms, strict=True):
         # Binance's times are a few milliseconds late.
-        yield line, round(time_ms / _MINUTE_MS) * _MINUTE_MS, rate
+        yield line, round(time_ms / MINUTE_MS) * MINUTE_MS, rate
 
 
 def _rate(table: TableReader, text: str) -> int:

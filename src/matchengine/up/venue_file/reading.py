@@ -51,6 +51,7 @@ from matchengine.up.venue_file.roster import read_roster
 from matchengine.up.venue_file.strictness import read_strict
 from matchengine.up.venue_file.tables import TomlTable
 from matchengine.util.extras import MissingExtraError, needs_extra
+from matchengine.util.times import SECOND_NS
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
     ASSET_OPTIONS,
@@ -74,7 +75,6 @@ ONE_NATIVE_NODE: Final = "a test venue is one node on the backend matchengine"
 _MAX_FUNDS: Final = 4000
 _MAX_PAST_DAYS: Final = 30
 _MAX_DEPTH: Final = 10**12
-_SECOND_NS: Final = 10**9
 _USUAL_PORTS: Final = {"port": 50051, "web": 8080, "fix": 9878}
 #: An address without a port.  A number alone is not a host.
 _HOST: Final = re.compile(r"\[.+\]|(?!\d+$)[^:]+")
@@ -477,7 +477,7 @@ def _bracket(table: TomlTable) -> BracketEntry:
 
 def _seconds(table: TomlTable, key: str) -> int:
     with table.checking():
-        return duration_ns(key, table.text(key, "0s")) // _SECOND_NS
+        return duration_ns(key, table.text(key, "0s")) // SECOND_NS
 
 
 def _public_key(table: TomlTable) -> str:
@@ -495,7 +495,7 @@ def _rule(table: TomlTable, key: str) -> Any:
         return phase_of(table.choice(key, get_args(PhaseName)))
     if key in RULE_RANGES:
         return table.whole(key, *RULE_RANGES[key], unit=_UNITS.get(key, "")) * (
-            _SECOND_NS if key == "auction_time" else 1
+            SECOND_NS if key == "auction_time" else 1
         )
     if key.endswith("_at"):
         text = table.text(key)

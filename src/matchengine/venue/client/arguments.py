@@ -3,7 +3,7 @@
 import operator
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from decimal import Decimal
 from numbers import Integral
 from typing import Any, Final, Literal, Required, TypedDict, cast, get_type_hints
@@ -12,6 +12,7 @@ from matchengine.exchange.bounds import RULES
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import account_range
 from matchengine.exchange.types import Rule
+from matchengine.util.times import EPOCH
 from matchengine.v1 import exchange_pb2 as pb
 
 #: A price, a quantity or an amount, such as "99.95".  An int counts whole units, and never ticks or lots.
@@ -35,7 +36,6 @@ ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
 #: The maximum number of accounts in a ranking, which needs one read for each of them.
 _MAX_RANKED: Final = 1000
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _DURATION: Final = re.compile(r"([0-9]{1,9})([smhdw])")
 _UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -375,7 +375,7 @@ def time_ns(field: str, time: Time) -> int:
         if time.utcoffset() is None:
             raise ValueError(f"{field}: {time} has no time zone; give it one, such as tzinfo=datetime.UTC")
         # The times of pandas are datetimes with nanoseconds.
-        return duration_ns(field, time - _EPOCH) + int(getattr(time, "nanosecond", 0))
+        return duration_ns(field, time - EPOCH) + int(getattr(time, "nanosecond", 0))
     return _integer(field, time, "a datetime")
 
 

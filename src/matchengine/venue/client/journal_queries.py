@@ -5,11 +5,11 @@ neither a beginning nor an id, and then it has ``complete_since``.  Everything e
 has passed ``skip_expired`` and the journal has lost nothing within its retention.
 """
 
-from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.util.times import SECOND_NS, from_ms
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
@@ -18,12 +18,11 @@ from matchengine.venue.client.exchange_reads import ExchangeReads, journal_statu
 MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
 _QUERY_S: Final = 5.0
-_SECOND_NS: Final = 1_000_000_000
 #: Later than any time in the protocol.
 NEVER: Final = 2**63
-_WEEK_NS: Final = 7 * 86_400 * _SECOND_NS
+_WEEK_NS: Final = 7 * 86_400 * SECOND_NS
 #: The epoch was a Thursday.
-_MONDAY_NS: Final = 4 * 86_400 * _SECOND_NS
+_MONDAY_NS: Final = 4 * 86_400 * SECOND_NS
 #: The arguments that are passed on as the fields of their names.
 _FILTERS: Final = ReportArguments.__optional_keys__ - PageArguments.__optional_keys__
 
@@ -47,7 +46,7 @@ def no_longer_kept(what: str, complete_since: int, *, has_loss: bool = False) ->
     """
     if not complete_since:
         return GapError(f"{what}: no longer kept")
-    time = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=-(-complete_since // 1_000_000))
+    time = from_ms(-(-complete_since // 1_000_000))
     text = time.replace(tzinfo=None).isoformat(timespec="milliseconds").removesuffix(".000")
     loss = "; the journal has lost entries, which `matchengine cluster status` names" if has_loss else ""
     return GapError(f"{what}: no longer kept, complete since {text}Z{loss}", complete_since)
@@ -91,7 +90,7 @@ class JournalQueries:
     async def candles(self, symbol: str, interval: Duration, origin: Time | None, **arguments: Any) -> pb.CandlePage:
         """A page of candles."""
         interval_ns = duration_ns("interval", interval)
-        if not 0 < interval_ns < NEVER or interval_ns % _SECOND_NS:
+        if not 0 < interval_ns < NEVER or interval_ns % SECOND_NS:
             raise ValueError(f"interval: {interval_ns} ns are not a whole number of seconds, from 1 on")
         if origin is None:
             origin = 0 if interval_ns % _WEEK_NS else _MONDAY_NS

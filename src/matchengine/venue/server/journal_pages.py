@@ -15,6 +15,7 @@ from matchengine.exchange.money_codec import MAX_NAME_BYTES
 from matchengine.exchange.types import ExecType
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
+from matchengine.util.times import SECOND_NS
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.venue.journal import queries, trade_queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
@@ -40,7 +41,6 @@ type ReportReader = Callable[[JournalView, ReportQuery, Paging, int], Search[Pag
 #: Rows in a page if the request does not say; and at most, which are about 2 MB.
 _USUAL_ROWS: Final = 1000
 MAX_ROWS: Final = 10_000
-_SECOND_NS: Final = 10**9
 #: A token begins with the identity of the cluster, in hexadecimal digits.
 _NO_CLUSTER: Final = b"0" * 16
 _TOKEN_BYTES: Final = 32
@@ -202,7 +202,7 @@ class JournalPages:
 
     async def candles(self, request: pb.CandleQuery, index: int) -> pb.CandlePage:
         """A page of candles."""
-        if request.interval <= 0 or request.interval % _SECOND_NS:
+        if request.interval <= 0 or request.interval % SECOND_NS:
             raise InvalidArgumentError(f"interval: {request.interval} ns are not a whole number of seconds, from 1 on")
         instruments = self._instruments(request.symbol)
         search = self._trade_query(request), self._paging(request.paging), self._exchange.index

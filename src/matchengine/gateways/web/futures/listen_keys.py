@@ -20,9 +20,9 @@ from typing import Final, NamedTuple
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.signatures import ApiKey, sign
+from matchengine.util.times import MINUTE_MS
 
-_MINUTE_MS: Final = 60_000
-_LIFETIME_MS: Final = 60 * _MINUTE_MS
+_LIFETIME_MS: Final = 60 * MINUTE_MS
 #: In hexadecimal digits: the account, a serial number, and the signature of both.
 LISTEN_KEY: Final = re.compile(r"(?P<account>[0-9a-f]{8})(?P<serial>[0-9a-f]{16})[0-9a-f]{40}")
 _SERIAL_BYTES: Final = 8
@@ -135,7 +135,7 @@ class ListenKeys:
 
     def _next_serial(self, lease: _Lease) -> bytes:
         # Not random, so that two gateways which are asked at once issue the same key.
-        minute = self._clock.now_ms() // _MINUTE_MS
+        minute = self._clock.now_ms() // MINUTE_MS
         return blake2b(f"{lease.version} {minute}".encode(), digest_size=_SERIAL_BYTES).digest()
 
     async def _extend(self, holder: _Holder, lease: _Lease) -> str:

@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 from urllib.parse import quote
 
-_MINUTE_MS: Final = 60_000
+from matchengine.util.times import MINUTE_MS
+
 _RECORD: Final = struct.Struct("<5qB")
 
 
@@ -45,7 +46,7 @@ class MarkHistory:
             last = _read(file, count - 1) if count else None
             file.seek(count * _RECORD.size)
             for time_ms, marks in moves:
-                minute = _Minute(time_ms - time_ms % _MINUTE_MS, marks[0], max(marks), min(marks), marks[-1], decimals)
+                minute = _Minute(time_ms - time_ms % MINUTE_MS, marks[0], max(marks), min(marks), marks[-1], decimals)
                 if last and last.time_ms >= minute.time_ms:
                     minute = _joined([last, minute])
                     file.seek(-_RECORD.size, os.SEEK_CUR)
