@@ -16,6 +16,7 @@ from typing import Any, Concatenate, Final
 import msgspec
 
 from matchengine.replication.storage.files import FileSystem, open_directory
+from matchengine.util.compression import compress
 from matchengine.util.decoded_types import prepared
 from matchengine.util.locks import Lock, RLock
 from matchengine.venue.journal import catalog, retention, segment
@@ -24,7 +25,7 @@ from matchengine.venue.journal.catalog import Catalog
 from matchengine.venue.journal.ranges import Bounds, Ranges, difference, intersection, union
 from matchengine.venue.journal.records import ExecutedBatch, Search
 from matchengine.venue.journal.retention import Retention
-from matchengine.venue.journal.segment import JournalSegment, compress, decompress
+from matchengine.venue.journal.segment import JournalSegment, decompress
 from matchengine.venue.journal.table import Table
 from matchengine.venue.journal.view import Checkpoint, JournalView, Part
 

@@ -6,10 +6,10 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Annotated, Final
 
-import lz4.block
 import msgspec
 
 from matchengine.exchange.codec import COMMAND_BYTES
+from matchengine.util import compression
 from matchengine.util.decoded_types import prepared
 from matchengine.venue.journal.block_files import BlockFile, JournalDirectory
 from matchengine.venue.journal.loops import loops
@@ -96,7 +96,7 @@ class JournalSegment:
         reports, books = (runs.encode(BLOCK_BYTES) for runs in table.columns)
         blocks = [
             msgspec.msgpack.encode(table.summary),
-            compress(msgspec.msgpack.encode(heads)),
+            compression.compress(msgspec.msgpack.encode(heads)),
             loops.pack_words(commands, COMMAND_BYTES // 8),
             *(reports.order, books.order, reports.bounds, books.bounds),
             *loops.partition(reports.terms + books.terms),
@@ -135,21 +135,9 @@ def _name(summary: Summary) -> str:
     return f"{summary.after:020}-{summary.until:020}{SUFFIX}"
 
 
-def compress(data: bytes) -> bytes:
-    """The size of the bytes as a u32, and an LZ4 block of them."""
-    compressed: bytes = lz4.block.compress(data)
-    return compressed
-
-
 def decompress(compressed: bytes) -> bytes:
-    """The argument of :func:`compress`; ValueError for other bytes."""
-    if int.from_bytes(compressed[:4], "little") > _MAX_RATIO * len(compressed):
-        raise ValueError("a block is longer than its bytes can be")
-    try:
-        data: bytes = lz4.block.decompress(compressed)
-    except lz4.block.LZ4BlockError as error:
-        raise ValueError(str(error)) from error
-    return data
+    """The argument of :func:`compression.compress`; ValueError for other bytes."""
+    return compression.decompress(compressed, _MAX_RATIO * len(compressed))
 
 
 def _bounds(file: BlockFile) -> list[bytes]:
