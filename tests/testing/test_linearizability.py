@@ -3,11 +3,12 @@
 import random
 
 import pytest
+from history_parts import check_parts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from registers import Register, is_linearizable
 
-from matchengine.testing.linearizability import Operation, Verdict, check, check_parts
+from matchengine.testing.linearizability import Operation, Verdict, check
 
 
 def write(start, end, value, client=1):

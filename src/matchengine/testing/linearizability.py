@@ -8,7 +8,7 @@ is local (Herlihy and Wing, 1990, theorem 1), so a history is checked part by pa
 A search that would take too long ends with :attr:`Verdict.UNKNOWN`, never with a guess.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from enum import StrEnum
 from typing import Any, Final, Protocol
 
@@ -101,21 +101,6 @@ class Judgement(msgspec.Struct, frozen=True):
     explanation: Explanation[Any, Any, Any] | None = None
 
 
-class Report[K: Hashable](msgspec.Struct, frozen=True):
-    """The results for all parts of a history."""
-
-    parts: Mapping[K, Judgement]
-
-    @property
-    def verdict(self) -> Verdict:
-        """No if any part is not linearizable; otherwise unknown if any is; otherwise yes."""
-        verdicts = {judgement.verdict for judgement in self.parts.values()}
-        for worst in (Verdict.NOT_LINEARIZABLE, Verdict.UNKNOWN):
-            if worst in verdicts:
-                return worst
-        return Verdict.LINEARIZABLE
-
-
 def check[C, S: Hashable, R](
     model: Model[C, S, R], history: Iterable[Operation[C, R]], *, max_steps: int = MAX_STEPS
 ) -> Judgement:
@@ -125,20 +110,6 @@ def check[C, S: Hashable, R](
         if operation.end is not None and operation.end < operation.start:
             raise ValueError(f"end: {operation.end} is before the operation's start, {operation.start}")
     return _Search(model, operations, max_steps).run()
-
-
-def check_parts[K: Hashable, C, S: Hashable, R](
-    model_of: Callable[[K], Model[C, S, R]],
-    history: Iterable[Operation[C, R]],
-    part_of: Callable[[Operation[C, R]], K],
-    *,
-    max_steps: int = MAX_STEPS,
-) -> Report[K]:
-    """Judge a history of several objects, each by itself; ``max_steps`` holds for each of them."""
-    parts: dict[K, list[Operation[C, R]]] = {}
-    for operation in history:
-        parts.setdefault(part_of(operation), []).append(operation)
-    return Report({key: check(model_of(key), part, max_steps=max_steps) for key, part in parts.items()})
 
 
 def _line(operation: Operation[Any, Any], show: Callable[[object], str]) -> str:

@@ -6,6 +6,7 @@ The simulator compares nodes with one more ``Store``, which would share the stor
 from typing import NamedTuple
 
 import msgspec
+from history_parts import check_parts
 
 from matchengine.store import (
     Acquire,
@@ -21,7 +22,7 @@ from matchengine.store import (
     Store,
 )
 from matchengine.store.machine import Command
-from matchengine.testing.linearizability import Operation, Verdict, check_parts
+from matchengine.testing.linearizability import Operation, Verdict
 from matchengine.testing.simulator import Chance
 from matchengine.testing.simulator.checkers import Checker
 

@@ -219,7 +219,7 @@ def position_part(
     )
 
 
-def conditional_report(order: ConditionalOrder, exec_type: int, linked_order_id: int = 0) -> FullReport:
+def conditional_report(order: ConditionalOrder, exec_type: int) -> FullReport:
     """A report that shows a conditional order as it waits."""
     command = order.command
     flags = order.flags | FuturesFlag.CONDITIONAL
@@ -240,5 +240,5 @@ def conditional_report(order: ConditionalOrder, exec_type: int, linked_order_id:
         flags=command.flags | WAITS,
         attributes=command.attributes,
         text_id=order.text_id,
-        futures=position_part(order.position, flags=flags, linked_order_id=linked_order_id),
+        futures=position_part(order.position, flags=flags),
     )

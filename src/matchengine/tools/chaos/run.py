@@ -70,7 +70,6 @@ _SPARE_PLACES: Final = 1
 _INSTRUMENTS_AT_ONCE: Final = 4
 _ROUND_S: Final = 8.0
 _MAX_QUERIES: Final = 5_000
-_READERS: Final = 8
 _PROGRESS_EVERY_S: Final = 10.0
 _PROBE: Final = "PROBE"
 _POLL_S: Final = 0.5
