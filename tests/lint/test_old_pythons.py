@@ -174,8 +174,8 @@ def test_evaluated_types_are_found(source: str, lines: list[int]) -> None:
     ("source", "importer"),
     [
         ("import matchengine.errors", BOT_TESTING / "backtest" / "inside" / "link.py"),
-        ("from ..times import as_datetime", BOT_TESTING / "backtest" / "inside" / "link.py"),
-        ("from .. import times", BOT_TESTING / "backtest" / "inside" / "link.py"),
+        ("from ..figures import MIN_DAYS", BOT_TESTING / "backtest" / "inside" / "link.py"),
+        ("from .. import figures", BOT_TESTING / "backtest" / "inside" / "link.py"),
         ("import_module('matchengine')", BOT_TESTING / "backtest" / "inside" / "link.py"),
         ("import careful_bot", ROOT / "examples" / "trend_bot.py"),
         ("import cues", ROOT / "tests" / "bots" / "nautilus_bot.py"),
