@@ -83,7 +83,7 @@ def test_all_streams_of_a_file_are_read(saved, compress):
 
 
 @pytest.mark.parametrize("compress", STREAMS)
-@pytest.mark.parametrize("place", [0, 4])
+@pytest.mark.parametrize("place", [0, 1])
 def test_a_damaged_later_stream_is_refused_and_not_dropped(saved, compress, place):
     damaged = bytearray(compress(TEXT.encode()))
     damaged[place : place + 4] = b"junk"

@@ -30,9 +30,6 @@ TESTS = {
     "A forgotten `peers.json` is applied at a restart": (
         f"{CLIENT}/test_recovered_cluster.py::test_a_forgotten_peers_file_takes_no_client_from_the_cluster"
     ),
-    "Either of the last two, below library level 9": (
-        f"{BACKENDS}/test_split_clusters.py::test_the_status_fails_for_a_split_cluster_at_level_8"
-    ),
     "The survivor of a recovery lacks acknowledged commands": (
         f"{CLIENT}/test_recovered_cluster.py::test_whoever_has_lost_an_order_is_told_once"
     ),

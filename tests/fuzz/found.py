@@ -1,7 +1,6 @@
 """What fuzzing has found: bytes that a decoder once stumbled over, and must refuse ever since."""
 
 import struct
-import zlib
 
 import msgspec
 from decoders import DECODERS
@@ -27,15 +26,6 @@ def _meta(**changes: object) -> bytes:
 def _session_snapshot(*records: bytes, rest: bytes = b"") -> bytes:
     frames = (struct.pack("<BI", 1, len(record)) + record for record in records)
     return b"MESS\x01" + bytes(8) + b"".join(frames) + struct.pack("<BI", 4, 0) + rest
-
-
-def _huge_dictionary() -> bytes:
-    """An xz header that asks for 4 GiB."""
-    data = bytearray(DECODERS["compressed recording"].seeds[0])
-    data[data.index(b"\x21\x01", 12) + 2] = 40
-    end = 12 + 4 * data[12]
-    data[end : end + 4] = struct.pack("<I", zlib.crc32(bytes(data[12:end])))
-    return bytes(data)
 
 
 def _hello(fields: bytes) -> bytes:
@@ -90,5 +80,4 @@ FOUND: dict[str, tuple[str, bytes]] = {
         "log frame's body",
         _overwritten("log frame's body", 20, struct.pack("<qI", 2**63 - 1, 2**32 - 1)),
     ),
-    "an xz header that asks for 4 GiB of memory got them": ("compressed recording", _huge_dictionary()),
 }

@@ -4,7 +4,6 @@ import pytest
 from futures_callers import LIMIT, bots_of, futures_venue, reset_market
 
 from matchengine.sync import ExchangeReader
-from matchengine.venue.server.market_data import MarketDataService
 
 SPOT = "/api/v3/order"
 BID = LIMIT | {"side": "BUY", "price": "45000", "quantity": "0.01", "newClientOrderId": "same"}
@@ -31,19 +30,6 @@ def ended_order(bot, path):
     return bot(f"POST {path}", **BID | {"timeInForce": "IOC"})["orderId"]
 
 
-@pytest.fixture(params=["today", "0.7.0"])
-def node(request, monkeypatch):
-    look_up = MarketDataService._order
-
-    def ignore_symbol(service, asked):
-        asked.ClearField("symbol")
-        return look_up(service, asked)
-
-    if request.param == "0.7.0":
-        monkeypatch.setattr(MarketDataService, "_order", ignore_symbol)
-
-
-@pytest.mark.usefixtures("node")
 @pytest.mark.parametrize(("own", "other"), [(SPOT, "order"), ("order", SPOT)])
 def test_an_order_in_another_market_hides_nothing(bot, own, other):
     ended_order(bot, own)
@@ -55,7 +41,6 @@ def test_an_order_in_another_market_hides_nothing(bot, own, other):
     assert [bot(f"GET {path}", **NAMED)["orderId"] for path in (own, other)] == [order_id, namesake_id]
 
 
-@pytest.mark.usefixtures("node")
 @pytest.mark.parametrize("other", [SPOT, "order"])
 def test_a_rejected_order_hides_nothing(bot, other):
     order_id = ended_order(bot, SPOT)
@@ -63,7 +48,6 @@ def test_a_rejected_order_hides_nothing(bot, other):
     assert bot(f"GET {SPOT}", **NAMED)["orderId"] == order_id
 
 
-@pytest.mark.usefixtures("node")
 def test_an_order_is_found_by_its_earlier_id(bot):
     bot(f"POST {SPOT}", **BID)
     bot(f"PUT {SPOT}/amend/keepPriority", newQty="0.005", newClientOrderId="renamed", **NAMED)

@@ -214,7 +214,7 @@ def test_a_command_after_a_quiet_time_forgets_only_some_keys_also_in_a_restored_
     counts = []
     for number in range(7, 11):
         log.send(b"1", name=bytes([number]) * KEY_BYTES, made_ns=later_ns, at=later_ns)
-        counts.append(len(log.machine.kept_answers))
+        counts.append(len(log.machine.first_answers.in_order))
         log.restart()
     assert counts == [5, 3, 3, 4]
 
@@ -225,6 +225,6 @@ def test_the_keys_in_a_snapshot_share_their_chunks():
     for sequence in range(1, 101):
         key = IdempotencyKey(bytes([sequence]) * KEY_BYTES, NOON)
         log.put(with_key(SessionCommand(session, sequence, sequence - 1, b"1"), key).envelope(), NOON)
-    assert len(log.machine.kept_answers) == 100
-    names = [kept.name for kept in log.machine.kept_answers]
+    assert len(log.machine.first_answers.in_order) == 100
+    names = [kept.name for kept in log.machine.first_answers.in_order]
     assert any(all(name in chunk for name in names) for chunk in log.machine.snapshot())

@@ -15,7 +15,7 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client.commands.session import WINDOW
+from matchengine.replication.client.commands.session import WINDOW, SessionState
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
@@ -32,7 +32,7 @@ class ScriptedSession:
 
     def __init__(self):
         self.batches = []
-        self.is_open = True
+        self.state = SessionState.OPEN
         self.streams = 1
 
     def begin_call(self):

@@ -147,7 +147,7 @@ async def test_an_account_pays_only_for_its_own_part_of_a_shared_response(venue)
         await here.request(LIGHT)
         alone = here.metric("request_id_held_bytes")[f"account {LIGHT} at web"]
         await asyncio.gather(here.request(LIGHT), here.request(HEAVY, orders=50), here.request(LIGHT))
-        assert len(here.node.machine.kept_answers[-1].names) == 3
+        assert len(here.node.machine.first_answers.in_order[-1].names) == 3
         held = here.metric("request_id_held_bytes")
         assert held[f"account {LIGHT} at web"] == 3 * alone
         assert held[f"account {HEAVY} at web"] > 20 * alone

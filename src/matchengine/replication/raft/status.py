@@ -61,8 +61,6 @@ class Status(ServerStatus, frozen=True, kw_only=True):
     committed_configuration_index: Index
     #: How many ticks ago this server last heard a leader or granted a vote, or else started; 0 for the leader itself.
     last_contact: int
-    #: For how many ticks a write has been pending without any write completing.
-    disk_stalled_for: int
     #: How many requests violated the protocol.
     contradictions: int
     peers: tuple[PeerStatus, ...] = ()
@@ -93,7 +91,6 @@ def status_of(core: Core, leadership: Leadership | None) -> Status:
         committed_configuration=membership.committed,
         committed_configuration_index=membership.committed_index,
         last_contact=0 if leadership else core.now - core.contact,
-        disk_stalled_for=core.disk_stall,
         contradictions=core.contradictions,
     )
     return status if leadership is None else _with_leadership(status, core, leadership)

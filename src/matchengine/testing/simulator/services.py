@@ -340,7 +340,7 @@ class ServerStream:
     """The server's end of the stream of the client ``caller``: a :class:`RequestStream` on a simulated transport.
 
     ``answer(response)`` and ``end(error)`` carry what goes back; nothing follows ``end``.  Between two slices of an
-    answer the transport is busy for a while.  Some processes are of a version that does not know slices.
+    answer the transport is busy for a while.
     """
 
     def __init__(
