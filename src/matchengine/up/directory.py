@@ -77,7 +77,9 @@ def settle_addresses(file: VenueFile, on_event: OnEvent) -> VenueAddresses:
     warnings: list[str] = []
     nodes = node_addresses(file, before.nodes, warnings.append)
     web = gateway_address(file, "web", before.web, warnings.append)
-    fix = gateway_address(file, "fix", before.fix, warnings.append) if file.sessions else ""
+    # A drill leaves out the address, and runs no FIX gateway.
+    has_fix = bool(file.sessions and settings.fix)
+    fix = gateway_address(file, "fix", before.fix, warnings.append) if has_fix else ""
     chosen = VenueAddresses(nodes, web, fix)
     require_usable(settings, nodes, {"web": web, "fix": fix}, is_founded=bool(before.nodes))
     replace_file(path, msgspec.json.encode(chosen))
