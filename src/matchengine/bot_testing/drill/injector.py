@@ -31,6 +31,8 @@ _VICTIMS: Final = {
 #: These faults are repeated until they have struck every kind of request that the bot sends.
 _REPEATED: Final = (DrillFaultKind.LOST_ANSWER, DrillFaultKind.LOST_REQUEST, DrillFaultKind.LOST_CANCEL)
 _BREAKS: Final = (DrillFaultKind.DROPPED_STREAMS, DrillFaultKind.SILENT_STREAMS)
+#: A list of kinds that lacks only some of these counts as no choice, so its faults may be skipped.
+_OPTIONAL: Final = {DrillFaultKind.LOST_REQUEST, DrillFaultKind.UNKNOWN_ORDER, DrillFaultKind.REQUEST_WEIGHT, *RACES}
 
 #: :func:`market.strike_market` for one venue.
 type MarketStrike = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
@@ -69,7 +71,7 @@ class DrillInjector:
     async def inject(self, outcomes: list[FaultOutcome]) -> None:
         """Fill in the outcomes, and append those of further faults.  A bot that places no order meets no fault."""
         # A user who has chosen the kinds expects each of them to strike.
-        may_skip = {each.fault.kind for each in outcomes} == {*DrillFaultKind}
+        may_skip = {each.fault.kind for each in outcomes} | _OPTIONAL == {*DrillFaultKind}
         named = {f"fault {at} of {len(outcomes)}, {each.fault.kind}": each for at, each in enumerate(outcomes, 1)}
         races = {name: each for name, each in named.items() if each.fault.kind in RACES}
         # A right bot may never cancel an order that can fill, so only the first race of a chosen kind is due.
