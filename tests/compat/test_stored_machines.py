@@ -1,6 +1,5 @@
 """The directory of a user's own machine opens whole, even without a description of its classes, and keeps its level."""
 
-import asyncio
 import subprocess
 import sys
 
@@ -12,7 +11,6 @@ from stored_machines import Ledger, running
 from git_history import PREVIOUS, RELEASES, program_at
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
-from matchengine.replication.host.feature_levels import POLL_S
 
 pytestmark = pytest.mark.ci
 
@@ -68,7 +66,7 @@ async def test_only_the_user_raises_the_level_of_a_stored_machine(release, tmp_p
     unpack(RELEASES[release], tmp_path)
     async with running(tmp_path / "ledger-matchengine", LedgerWithNewLevel()) as (node, client):
         await client.query(Ledger.contents)
-        await asyncio.sleep(2 * POLL_S)  # in which a leader raises all that it may
+        await node._raft.feature_levels._raise_by_itself()
         upgrade = await node.upgrade()
     assert upgrade.before == Levels(NEWEST_LIBRARY_LEVEL, 0)
     assert upgrade.after == Levels(NEWEST_LIBRARY_LEVEL, 1)

@@ -55,21 +55,21 @@ MORE = {"klines": {"interval": "1m"}}
 @pytest.fixture
 def trips(monkeypatch):
     """A list that gets an item for each message with reads, and for each command that joins no other in flight."""
-    found, next_message, take_sequence = [], ReadQueue.next_message, CommandQueue.take_sequence
+    found, next_message, add = [], ReadQueue.next_message, CommandQueue.add
 
     def counted_message(queue):
         found.append(reads := next_message(queue))
         return reads
 
-    def counted_sequence(queue):
+    def counted_command(queue, command, ticket):
         if not len(queue):
             found.append("command")
-        return take_sequence(queue)
+        add(queue, command, ticket)
 
     # The gateway reads as it does at a node in another process.
     monkeypatch.setattr("matchengine.venue.client.exchange_reads.local_channel", lambda *_: None)
     monkeypatch.setattr(ReadQueue, "next_message", counted_message)
-    monkeypatch.setattr(CommandQueue, "take_sequence", counted_sequence)
+    monkeypatch.setattr(CommandQueue, "add", counted_command)
     return found
 
 

@@ -3,7 +3,6 @@
 import pytest
 from secret_market import TOMS, secret_market
 
-from async_waiting import until
 from matchengine import BUY
 from matchengine.errors import RefusedError
 
@@ -15,7 +14,6 @@ async def test_traders_and_funders_are_refused_what_their_roles_do_not_allow(cer
         market.client("fay") as funder,
     ):
         await market.ada.add_asset("USD", 2)
-        await until(lambda: all(each.session.driver.commands.carries_calls for each in (trader, funder)))
         with pytest.raises(RefusedError, match="OrderEntry/Fund needs the role funder; this is trader tom"):
             await trader.deposit(TOMS, "USD", "1")
         await funder.freeze(TOMS)

@@ -2,12 +2,12 @@
 
 import asyncio
 import gc
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import grpc
 import pytest
 
+from async_waiting import until
 from matchengine.client import Client
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import (
@@ -33,8 +33,6 @@ from matchengine.replication.client.reads.node_loop import ReadsInTurn
 from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
-from matchengine.v1.cluster_pb2 import StatusResponse
-from matchengine.v1.machine_pb2_grpc import MachineStub
 from matchengine.venue.client.exchange import ExchangeClient
 from shifted_loop import on_shifted_loop
 
@@ -230,20 +228,6 @@ async def test_an_opening_that_failed_at_the_last_moment_is_made_good_and_kept_a
                 pass
 
 
-@pytest.mark.usefixtures("plain_streams")
-async def test_a_call_alone_that_cannot_be_made_ends_the_session(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-
-        async def wrong(*_):
-            raise TypeError("no message")
-
-        ended_id = client.session.session_id
-        with pytest.raises(UnknownOutcomeError, match="no message"):
-            await call_alone(client, wrong)
-        assert await client.apply(b"y") == b"did y"
-        assert client.session.session_id != ended_id
-
-
 async def test_a_refused_command_ends_the_session_with_the_nodes_words(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         assert await client.apply(b"good") == b"did good"
@@ -306,21 +290,27 @@ def plain_streams(monkeypatch):
     )
 
 
-def call_alone(client, send, on_queued=lambda _: None):
-    """The stream of a machine carries no calls."""
-    return client.session.call(SimpleNamespace(send=send, stand_in=None), on_queued)
-
-
-def alone(command):
-    async def call(channel, session_id, sequence, acknowledged):
-        request = pb.ApplyRequest(session_id=session_id, sequence=sequence, acknowledged=acknowledged, command=command)
-        return await MachineStub(channel).Apply(request)
-
-    return call
+def call(client, command):
+    return client.session.call(command, lambda _is_queued: None)
 
 
 @pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memory_cluster):
+async def test_a_call_that_is_given_up_before_it_is_written_leaves_no_gap(memory_cluster, monkeypatch):
+    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+        await client.apply(b"0")
+        with monkeypatch.context() as stalled:
+            stalled.setattr(GrpcStream, "write", lambda _stream: None)
+            given_up, behind = (asyncio.create_task(call(client, command)) for command in (b"never", b"1"))
+            await until(lambda: client.session.queued_calls == 2)
+            given_up.cancel()
+            await until(lambda: client.session.queued_calls == 1)
+        assert await client.apply(b"2") == b"did 2"
+        assert await behind == b"did 1"
+        assert cluster.recorder.commands == numbered(3)
+
+
+@pytest.mark.usefixtures("plain_streams")
+async def test_a_call_shares_the_sequences_and_follows_the_leader(memory_cluster):
     async with memory_cluster(2) as cluster, Client(addresses(cluster), window=4) as client:
         broken = set()
 
@@ -334,7 +324,7 @@ async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memor
         cluster.fault = break_off
         futures = [await client.submit(command) for command in numbered(10)]
         for number in (10, 11):
-            assert await call_alone(client, alone(b"%d" % number)) == b"did %d" % number
+            await call(client, b"%d" % number)
         assert all(future.done() for future in futures)
         assert await client.apply(b"12") == b"did 12"
         assert cluster.recorder.commands == numbered(13)
@@ -342,102 +332,16 @@ async def test_a_command_alone_shares_the_sequences_and_follows_the_leader(memor
 
 
 @pytest.mark.usefixtures("plain_streams")
-async def test_two_commands_alone_at_once_are_sent_one_after_the_other(memory_cluster):
+async def test_two_calls_at_once_are_sent_one_after_the_other(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster), window=4) as client:
         futures = [await client.submit(command) for command in numbered(3)]
-        await asyncio.gather(*(call_alone(client, alone(b"%d" % number)) for number in (3, 4)))
+        await asyncio.gather(*(call(client, b"%d" % number) for number in (3, 4)))
         assert all(future.done() for future in futures)
         assert cluster.recorder.commands == numbered(5)
 
 
 @pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_that_is_refused_leaves_no_gap(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        with pytest.raises(RefusedError, match="not to my taste"):
-            await call_alone(client, alone(b"bad"))
-        assert await client.apply(b"good") == b"did good"
-
-
-@pytest.mark.usefixtures("plain_streams")
-async def test_the_commands_behind_two_refused_calls_move_up(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        calls = [call_alone(client, alone(command)) for command in (b"bad", b"0", b"bad", b"1")]
-        results = await asyncio.gather(*calls, client.session.submit(b"2"), return_exceptions=True)
-        assert [type(each) for each in results[:4]] == [RefusedError, bytes, RefusedError, bytes]
-        assert await results[4] == b"did 2"
-        assert cluster.recorder.commands == numbered(3)
-
-
-@pytest.mark.usefixtures("plain_streams")
-async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memory_cluster):
-    """The second command would be told the first one's answer and never be executed."""
-
-    def raise_unavailable(_response):
-        nothing = grpc.aio.Metadata()
-        raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, nothing, nothing, details="the answer was lost")
-
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-        attempts = []
-
-        async def call(channel, session_id, sequence, acknowledged):
-            attempts.append(sequence)
-            command = b"bad" if len(attempts) > 1 else b"first"
-            response = await alone(command)(channel, session_id, sequence, acknowledged)
-            raise_unavailable(response)
-
-        with pytest.raises(UnknownOutcomeError, match="not to my taste"):
-            await call_alone(client, call)
-        assert cluster.recorder.commands == [b"first"]
-        assert await call_alone(client, alone(b"second")) == b"did second"
-        assert cluster.recorder.commands == [b"first", b"second"]
-
-
-@pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_cluster):
-    async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
-
-        async def give_up_when_refused(*arguments):
-            try:
-                return await alone(b"x")(*arguments)
-            finally:
-                sending.cancel()  # during an attempt, the outcome would be unknown
-
-        cluster.leader = None
-        sending = asyncio.create_task(call_alone(client, give_up_when_refused))
-        with pytest.raises(asyncio.CancelledError):
-            await sending
-        cluster.leader = cluster.nodes[0]
-        assert await client.apply(b"y") == b"did y"
-        assert cluster.recorder.commands == [b"y"]
-
-
-@pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_replaced(memory_cluster, monkeypatch):
-    monkeypatch.setattr(calls, "ATTEMPT_S", 0.01)
-    monkeypatch.setattr("matchengine.replication.client.nodes.status_polls.MAX_PAUSE_S", 0.01)
-    async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
-        leaders, polls, try_status = [], [], client.channels.try_status
-
-        async def hang_at_first(*arguments):
-            leaders.append(client.session.leader)
-            return await (alone(b"x")(*arguments) if len(leaders) > 1 else asyncio.Future())
-
-        async def count(address, *timeout_s):
-            polls.append(address)
-            if len(polls) != 3:
-                return await try_status(address, *timeout_s)
-            assert len(leaders) == 1
-            cluster.leader = cluster.nodes[1]
-            return StatusResponse(term=99, leader_address=address, cluster_id=client.channels.cluster.id)
-
-        monkeypatch.setattr(client.channels, "try_status", count)
-        await asyncio.wait_for(call_alone(client, hang_at_first), 20)
-        assert len(set(leaders)) == 2
-        assert cluster.recorder.commands == [b"x"]
-
-
-@pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those_behind_it(memory_cluster):
+async def test_a_call_that_is_given_up_in_flight_is_completed_for_those_behind_it(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
         attempts = []
 
@@ -447,7 +351,7 @@ async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those
             return "drop" if len(attempts) == 1 else None
 
         cluster.fault = give_up_and_lose_the_answer
-        sending = asyncio.create_task(call_alone(client, alone(b"x")))
+        sending = asyncio.create_task(call(client, b"x"))
         with pytest.raises(asyncio.CancelledError):
             await sending
         assert await client.apply(b"y") == b"did y"
@@ -455,7 +359,7 @@ async def test_a_command_alone_that_is_given_up_in_flight_is_completed_for_those
 
 
 @pytest.mark.usefixtures("plain_streams")
-async def test_a_command_alone_that_is_given_up_is_completed_by_the_next_leader(memory_cluster):
+async def test_a_call_that_is_given_up_is_completed_by_the_next_leader(memory_cluster):
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
 
         def lose_the_answer(_node, _sequence):
@@ -465,7 +369,7 @@ async def test_a_command_alone_that_is_given_up_is_completed_by_the_next_leader(
             return "drop"
 
         cluster.fault = lose_the_answer
-        sending = asyncio.create_task(call_alone(client, alone(b"x")))
+        sending = asyncio.create_task(call(client, b"x"))
         with pytest.raises(asyncio.CancelledError):
             await sending
         cluster.leader = cluster.nodes[1]

@@ -9,13 +9,11 @@ import pytest
 
 from matchengine.errors import (
     MatchEngineError,
-    RefusedError,
     SessionClosedError,
     SessionExpiredError,
     SessionRefusedError,
-    UnknownOutcomeError,
 )
-from matchengine.replication.client.commands.command_queue import TIMEOUT_S, LoneCommand, MovedError
+from matchengine.replication.client.commands.command_queue import TIMEOUT_S
 from matchengine.replication.client.commands.failover import KEEP_ALIVE_S, SessionDriver
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened, SliceBounds
 from matchengine.replication.client.nodes.leader_search import LeaderSearch
@@ -511,54 +509,6 @@ def test_a_call_beside_the_stream_that_fails_moves_both(
     assert cluster.streams[0].cancelled
     cluster.passes(0.1)
     assert [address for address, _ in cluster.polls] == ["a", "b", "c"]
-
-
-# --- commands sent alone --------------------------------------------------------------------
-
-
-def next_lone(driver: SessionDriver[bytes, str]) -> LoneCommand[bytes, str]:
-    return LoneCommand(driver.commands, driver.commands.take_sequence())
-
-
-def test_a_command_alone_takes_only_its_own_answer(conversing: SessionDriver[bytes, str]) -> None:
-    lone = next_lone(conversing)
-    assert lone.sequence == 1
-    with pytest.raises(MovedError):
-        lone.answered(2, OK)
-    assert conversing.commands.acknowledged == 0
-    lone.answered(1, OK)
-    assert conversing.commands.acknowledged == 1
-
-
-def test_the_number_of_a_command_that_was_answered_strangely_is_not_free(conversing: SessionDriver[bytes, str]) -> None:
-    lone = next_lone(conversing)
-    with pytest.raises(MovedError):
-        lone.answered(2, OK)
-    with pytest.raises(UnknownOutcomeError):
-        lone.failed(CallFailure("too large", may_retry=False))
-
-
-def test_the_number_of_a_command_that_was_refused_is_free(conversing: SessionDriver[bytes, str]) -> None:
-    with pytest.raises(RefusedError, match="too large"):
-        next_lone(conversing).failed(CallFailure("too large", may_retry=False))
-    assert next_lone(conversing).sequence == 1
-
-
-def test_the_number_of_a_command_that_no_node_has_taken_is_free(conversing: SessionDriver[bytes, str]) -> None:
-    lone = next_lone(conversing)
-    lone.failed(CallFailure("not the leader", hint="b", is_refusal=True))
-    with pytest.raises(RefusedError, match="too large"):
-        lone.failed(CallFailure("too large", may_retry=False))
-    assert next_lone(conversing).sequence == 1
-
-
-def test_the_number_of_a_command_that_may_be_in_the_log_is_not(conversing: SessionDriver[bytes, str]) -> None:
-    lone = next_lone(conversing)
-    lone.failed(CallFailure("no answer"))
-    lone.failed(CallFailure("not the leader", hint="b", is_refusal=True))
-    with pytest.raises(UnknownOutcomeError, match="sequence 1 was refused after a failure: too large"):
-        lone.failed(CallFailure("too large", may_retry=False))
-    assert next_lone(conversing).sequence == 2
 
 
 # --- answers in slices ---------------------------------------------------------------------

@@ -5,19 +5,17 @@ import contextlib
 
 import grpc
 import pytest
-from backend_nodes import of_exchange
 from running_gateway import another_gateway
 
 from async_waiting import until
-from matchengine import BUY, Client, ClusterIdentity, ExchangeClient, ExchangeReader, NodeTooOldError, WrongClusterError
+from matchengine import Client, ClusterIdentity, ExchangeClient, ExchangeReader, NodeTooOldError, WrongClusterError
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.client.nodes import batching_channel
-from matchengine.replication.client.nodes.version_window import is_too_old
+from matchengine.replication.client.nodes.version_window import require_supported
 from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
-from matchengine.replication.host import host
 from matchengine.replication.server.cluster import ClusterService
 from matchengine.v1 import cluster_pb2 as pb
 from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
@@ -78,7 +76,8 @@ def refusal_of(address):
     ],
 )
 def test_a_node_is_judged_by_the_newest_library_level_of_its_program(status, is_refused):
-    assert is_too_old(pb.StatusResponse(**status)) is is_refused
+    with pytest.raises(NodeTooOldError, match="stop all nodes") if is_refused else contextlib.nullcontext():
+        require_supported("a:1", pb.StatusResponse(**status))
 
 
 @pytest.mark.parametrize("kind", [Client, ExchangeClient])
@@ -151,20 +150,6 @@ async def test_an_old_node_of_another_cluster_is_called_a_stranger():
     async with old_node() as address, ExchangeReader(address, timeout_s=NEVER_S, cluster=cluster) as reader:
         with pytest.raises(WrongClusterError):
             await reader.depth("ACME")
-
-
-async def test_an_old_follower_is_passed_over(nodes, monkeypatch):
-    monkeypatch.setattr(host, "_FAREWELL_S", 0)
-    leader = await nodes.led(**of_exchange())
-    async with old_node(leader) as old, ExchangeClient(old) as client:
-        await client.add_instrument("ACME", "1", "1")
-        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
-        both = [old, leader.config.address]
-        for addresses in (both, both[::-1]):
-            async with ExchangeReader(addresses) as reader:
-                assert [level.price for level in (await reader.depth("ACME")).bids] == ["10"]
-            async with ExchangeReader(addresses) as reader, contextlib.aclosing(reader.trade_batches("ACME")) as feed:
-                assert (await anext(feed)).sequence < 99
 
 
 async def test_an_operator_still_reaches_an_old_leader():

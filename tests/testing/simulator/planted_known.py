@@ -47,7 +47,6 @@ from plants import (
     execute_as_a_set,
     expire_by_own_clock,
     finish_without_sync,
-    give_back_anyway,
     heartbeat_at_the_door,
     keep_members,
     keep_suffix,
@@ -74,7 +73,7 @@ from plants import (
 
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
-from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, ProgressTimeout
+from matchengine.replication.client.commands.command_queue import CommandQueue, ProgressTimeout
 from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.replication.raft import follower, quorum, raft, replication
 from matchengine.replication.raft.core import Core
@@ -203,8 +202,6 @@ KNOWN = (
     Planted("a client numbers a command anew when it repeats it", "hashicorp/raft#128", "exactly once",
             replaced(CommandQueue, "stream_ended", renumber), ELECTIONS,
             habits=like(hasty, burst=4, think_us=60 * MS), seed=38),
-    Planted("a command sent alone that failed gives its number back", "", "acknowledged commands kept",
-            replaced(LoneCommand, "failed", give_back_anyway), (F.KILL, F.PARTITION, F.LOSS), seed=17),
     Planted("a client waits for a node that is silent", "", "progress",
             replaced(ProgressTimeout, "check", believe_in_silence), (F.PARTITION, F.KILL), steps=4000, habits=calm,
             seed=24, saying="a client gets no answers"),

@@ -10,13 +10,12 @@ from weakref import WeakKeyDictionary
 from msgspec import structs
 from planting import nothing
 
-from matchengine.errors import MatchEngineError, RefusedError, SessionExpiredError
+from matchengine.errors import MatchEngineError, SessionExpiredError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, order_layout
-from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, ProgressTimeout, Suspicion
+from matchengine.replication.client.commands.command_queue import CommandQueue, ProgressTimeout, Suspicion
 from matchengine.replication.client.commands.failover import SessionDriver
-from matchengine.replication.client.contracts import CallFailure
 from matchengine.replication.client.nodes.leader_search import LeaderSearch
 from matchengine.replication.ingress.contracts import ReadSource
 from matchengine.replication.raft import follower, replication
@@ -374,13 +373,8 @@ def answer_shortly(
 def renumber(self: CommandQueue[Any, Any]) -> None:
     self._written = 0
     for numbered in self._queue:
-        numbered.sequence = self.take_sequence()
-
-
-def give_back_anyway(self: LoneCommand[Any, Any], failed: CallFailure) -> None:
-    """Whatever has failed, the command counts as refused."""
-    self._commands.give_back(self.sequence)
-    raise RefusedError(failed.text)
+        numbered.sequence = self._next_sequence
+        self._next_sequence += 1
 
 
 def believe_in_silence(self: ProgressTimeout, in_flight: int, acknowledged: int) -> Suspicion:

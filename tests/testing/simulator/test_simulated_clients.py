@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from matchengine.errors import MatchEngineError
-from matchengine.testing.simulator import Plan, clients, context, order_entry, run
+from matchengine.testing.simulator import Plan, context, order_entry, run
 from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
@@ -34,20 +34,6 @@ def test_a_session_whose_client_has_died_does_not_begin() -> None:
     while world.timeline.now < SECOND:
         world.timeline.step()
     assert (driver.is_over, driver.commands.session_id) == (True, 0)
-
-
-def test_a_session_ends_once_although_a_lone_command_is_given_up_later(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(clients, "_GIVEN_UP", 1)
-    world = World(1, 1, ExchangeWorkload())
-    world.start()
-    client = world.clients[0]
-    session = client._session
-    session.send_alone(clients.Ticket(0, b"", 0))
-    session.driver.end(MatchEngineError("evicted"))
-    monkeypatch.setattr(session.driver, "end", Mock())
-    while world.timeline.now < 2 * SECOND:
-        world.timeline.step()
-    session.driver.end.assert_not_called()
 
 
 def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pytest.MonkeyPatch) -> None:

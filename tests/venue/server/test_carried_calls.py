@@ -8,7 +8,7 @@ import pytest
 
 from async_waiting import until
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, fundings
-from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
+from matchengine.errors import FundingError, RefusedError, UnknownOutcomeError
 from matchengine.replication.admission import quotas
 from matchengine.replication.contracts.backend import Failure
 from matchengine.replication.ingress.request_errors import NotFoundError
@@ -62,23 +62,7 @@ def proposed(monkeypatch):
 
 
 @pytest.fixture
-def older(monkeypatch):
-    """While this list is not empty, a new stream is like one of 0.9.0."""
-    switch = []
-    stream = order_entry.OrderEntryService.Stream
-
-    async def serve(service, requests, context):
-        if switch:
-            await order_entry.answer_stream(service._batches, context)
-        else:
-            await stream(service, requests, context)
-
-    monkeypatch.setattr(order_entry.OrderEntryService, "Stream", serve)
-    return switch
-
-
-@pytest.fixture
-def venue(serving, make_node, older, proposed):
+def venue(serving, make_node, proposed):
     @asynccontextmanager
     async def start():
         node = make_node()
@@ -89,7 +73,6 @@ def venue(serving, make_node, older, proposed):
         ):
             await client.add_asset("USD", 0)
             await client.add_instrument("ACME", "1", "1")
-            await until(lambda: older or client.session.driver.commands.carries_calls)
             proposed.clear()
             node.engine.hold = True
             yield Venue(node, client, reader)
@@ -116,9 +99,7 @@ async def test_calls_and_orders_are_in_flight_together_and_keep_their_order(venu
         assert await at.total() == 200
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-async def test_a_refusal_a_group_and_a_request_id_concern_only_their_own_call(venue, older, is_older):
-    older += [True] * is_older
+async def test_a_refusal_a_group_and_a_request_id_concern_only_their_own_call(venue):
     async with venue() as at:
         at.release()
         group = [fundings.deposit(1, "USD", "1"), fundings.transfer(5, 6, "USD", "1")]
@@ -186,46 +167,8 @@ def not_found(*_):
     raise NotFoundError("asset: not at this leader")
 
 
-async def test_calls_in_flight_continue_at_an_older_leader(venue, older, proposed):
-    async with venue() as at:
-        calls = [at.deposit(), at.deposit(), at.deposit(), at.buy()]
-        await until(lambda: len(proposed) == 4 and at.backend.held)
-        older.append(True)
-        at.lose_answers()
-        assert await outcomes(*calls) == [None] * 4
-        assert not at.commands.carries_calls
-        assert await at.total() == 30
-
-
-async def test_an_older_leader_that_refuses_calls_in_flight_fails_only_those(venue, older, proposed, monkeypatch):
-    async with venue() as at:
-        calls = [at.deposit(), at.deposit(asset="EUR"), at.buy()]
-        await until(lambda: len(proposed) == 3 and at.backend.held)
-        older.append(True)
-        monkeypatch.setattr(funding, "translate", not_found)
-        at.lose_answers()
-        assert await outcomes(*calls) == [UnknownOutcomeError, UnknownOutcomeError, None]
-        assert await at.total() == 10
-
-
-async def test_a_call_that_times_out_in_the_queue_of_an_older_leader_is_never_sent(venue, older, proposed):
-    older.append(True)
-    async with venue() as at:
-        first = at.deposit()
-        await until(lambda: proposed)
-        at.client.timeout_s = 0.001
-        assert await outcomes(at.deposit()) == [NotSentError]
-        at.client.timeout_s = 60
-        behind = [at.deposit(), at.buy()]
-        first.cancel()
-        at.release()
-        assert await outcomes(*behind) == [None, None]
-        assert await at.total() == 20
-
-
 async def test_a_refusal_before_the_log_leaves_no_gap(serving, exchange_node):
     async with serving(exchange_node, exchange_services), ExchangeClient([exchange_node.served_at]) as client:
-        await until(lambda: client.session.driver.commands.carries_calls)
         with pytest.raises(RefusedError, match="'NONE' is not listed"):
             await client.set_rules("NONE", anonymous=True)
         assert not (await client.add_instrument("ACME", "1", "1")).reason

@@ -7,10 +7,11 @@ from contextlib import asynccontextmanager
 import msgspec
 import pytest
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import NoLeaderError, SessionClosedError, SessionRefusedError
+from matchengine.errors import NoLeaderError, RefusedError, SessionClosedError, SessionRefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
-from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.replication.client.commands import failover
 from matchengine.replication.ingress.slices import SLICE_BYTES
 from matchengine.replication.sessions import end_named_envelope
@@ -53,7 +54,8 @@ def trading(serving, exchange_node):
                 serving(exchange_node, exchange_services),
                 ExchangeClient([exchange_node.served_at], name="me", order_entry=True, **options) as client,
             ):
-                await client.add_instrument("ACME", "0.01", "1")
+                async with ExchangeClient([exchange_node.served_at]) as operator:
+                    await operator.add_instrument("ACME", "0.01", "1")
                 yield client, port
         finally:
             await port.stop()
@@ -69,6 +71,28 @@ async def test_batches_are_answered_as_over_grpc(trading, exchange_node):
         assert ours == theirs
         for answer in answers:
             assert answer.exchange_time == ANSWER_HEADER.unpack_from(answer.packed)[4]
+
+
+@pytest.mark.usefixtures("ungrouped")
+async def test_calls_take_grpc_and_keep_their_order_with_the_batches_in_flight(trading, exchange_node):
+    async with trading() as (client, port):
+        exchange_node.engine.hold = True
+        before = await client.submit(batch(1, 1))
+        await exchange_node.engine.wait_held(1)
+        exchange_node.engine.hold = False
+        exchange_node.engine.release()
+        refused, blocking = client.set_rules("NONE", anonymous=True), client.set_limits(1, blocked=True)
+        refusal, _, after = await asyncio.gather(refused, blocking, client.apply(batch(2, 1)), return_exceptions=True)
+        assert isinstance(refusal, RefusedError)
+        types = [answer.packed[ANSWER_HEADER.size] for answer in (await before, after)]
+        assert types == [ExecType.NEW, ExecType.REJECTED]
+        await client.set_limits(1, blocked=False)
+        await until(lambda: not port._clients)
+        assert client.session.streams == 2, "calls share one stream"
+
+        assert (await client.apply(batch(3, 1))).packed[ANSWER_HEADER.size] == ExecType.NEW
+        assert len(port._clients) == 1
+        assert exchange_node.machine.inner.engine.totals()[1] == 2
 
 
 async def test_typed_commands_are_refused_before_they_are_numbered(trading):

@@ -12,7 +12,7 @@ LEADER_KEY: Final = "matchengine-leader"
 CLUSTER_KEY: Final = "matchengine-cluster"
 #: In the metadata of a request: its sender decides by itself whether to continue with its cluster's successor.
 FOLLOWS_SUCCESSOR_KEY: Final = "matchengine-follows-successor"
-#: In the initial metadata of a session's stream: the node takes unary calls on it.
+#: In the initial metadata of a session's stream: the node takes unary calls on it.  Clients of 0.11.0 wait for it.
 CARRIES_CALLS_KEY: Final = "matchengine-carries-calls"
 
 

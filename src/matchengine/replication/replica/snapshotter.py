@@ -5,22 +5,32 @@ UnstorableStateError does not stop the node: the log is kept, and the next snaps
 """
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from matchengine.errors import NothingNewError, RefusedError, UnstorableStateError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.keeper import keeper_of, run_now
-from matchengine.replication.contracts.state_machine import (
-    StateMachine,
-    bytes_to_copy,
-)
+from matchengine.replication.contracts.state_machine import StateMachine, bytes_to_copy
 from matchengine.replication.contracts.storage import SnapshotStore
 from matchengine.replication.raft.types import Index, SnapshotMeta
 from matchengine.replication.replica.contracts import Worker
 from matchengine.replication.replica.snapshot_policy import LogGrowth, SnapshotPolicy
 
-if TYPE_CHECKING:
-    from matchengine.replication.replica.applier import Applier
+
+class _Applier(Protocol):
+    """What snapshots need of :class:`~replica.applier.Applier`."""
+
+    restoring: bool
+    is_stopped: bool
+
+    @property
+    def is_readable(self) -> bool: ...
+
+    def snapshot_meta(self) -> SnapshotMeta: ...
+
+    def release_reads(self) -> None: ...
+
+    def ask_for_more(self) -> None: ...
 
 
 class Snapshotter:
@@ -34,7 +44,7 @@ class Snapshotter:
 
     def __init__(
         self,
-        applier: Applier,
+        applier: _Applier,
         machine: StateMachine,
         *,
         worker: Worker,

@@ -21,7 +21,7 @@ def failure(error: Exception | None) -> CallFailure:
     """The failure that a client's gRPC calls make of the error's status code."""
     may_retry = isinstance(error, BusyError) or not isinstance(error, RefusedError)
     leader = error.leader_address if isinstance(error, NotLeaderError) else ""
-    return CallFailure(str(error), may_retry, leader, is_refusal=isinstance(error, NotLeaderError | BusyError))
+    return CallFailure(str(error), may_retry, leader)
 
 
 class Connection:

@@ -10,9 +10,9 @@ from typing import ClassVar, Final, NamedTuple, Protocol
 
 import msgspec
 
-from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, SessionRefusedError, UnknownOutcomeError
+from matchengine.errors import ForbiddenError, MatchEngineError, SessionRefusedError
 from matchengine.replication.auth.identity import AccessRole, Identity
-from matchengine.replication.client.commands.command_queue import CommandQueue, LoneCommand, MovedError
+from matchengine.replication.client.commands.command_queue import CommandQueue
 from matchengine.replication.client.commands.failover import SessionDriver
 from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
@@ -26,7 +26,6 @@ from matchengine.testing.simulator.invariants import PROGRESS
 from matchengine.testing.simulator.market_operator import ACCOUNTS, TRADERS, is_administrator, trader_of
 from matchengine.testing.simulator.services import (
     Reply,
-    SimulatedRequest,
     SimulatedResponse,
     SimulatedServices,
 )
@@ -36,12 +35,6 @@ from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.util.answers import whole
 
-#: How often a command is sent by a call of its own when nothing else is in flight, and how often the client gives up
-#: on its answer after this time.
-_ALONE: Final = 0.2
-_GIVEN_UP: Final = 0.05
-_GIVEN_UP_S: Final = 1.0
-_PAUSE_S: Final = 0.01
 #: How long a client rests whose session is kept by its keep-alives alone.
 _SLEEP_US: Final = (1 * SECOND, 30 * SECOND)
 #: What a client that sends commands in long bursts may have in flight.
@@ -139,7 +132,7 @@ class SimulatedClient:
     @property
     def is_resting(self) -> bool:
         """Whether no command is in flight."""
-        return not self.queue and not self._session.is_alone
+        return not self.queue
 
     @property
     def known_addresses(self) -> tuple[str, ...]:
@@ -166,17 +159,14 @@ class SimulatedClient:
         return self._chance.skewed(self._think_us // 4, 4 * self._think_us)
 
     def submit(self) -> None:
-        """Submit a command if there is room in the window; some are sent by a separate call."""
-        if len(self.queue) >= self._window or self._session.is_alone:
+        """Submit a command if there is room in the window."""
+        if len(self.queue) >= self._window:
             return
         self.submitted += 1
         command = self._command()
         self._observer.issued(self, command)
         ticket = Ticket(self.submitted, command, self.context.timeline.now)
-        if self.queue.session_id and not self.queue and self._chance.happens(_ALONE):
-            self._session.send_alone(ticket)
-        else:
-            self._session.driver.add(ticket.command, ticket)
+        self._session.driver.add(ticket.command, ticket)
 
     def _command(self) -> bytes:
         return self.context.workload.command(self._chance, self.number, self.submitted, self._known)
@@ -266,7 +256,6 @@ class SimulatedSession:
         self._network = client.network
         self._name = f"{client.id}-{client.sessions}"
         self._chance = chance
-        self._lone: _Lone | None = None
         share = self._context.order_entry if client.may_use_order_entry else 0.0
         uses_order_entry = self._context.stream("order entry", self._name).happens(share)
         self._new_stream = SimulatedOrderEntryStream if uses_order_entry else SimulatedCommandStream
@@ -277,33 +266,6 @@ class SimulatedSession:
         """Find the leader and open the session, unless its client has died before it came to that."""
         if not self.driver.is_over:
             self.driver.begin()
-
-    @property
-    def is_alone(self) -> bool:
-        """Whether a command is in flight beside the stream."""
-        return self._lone is not None
-
-    def send_alone(self, ticket: Ticket) -> None:
-        """Send one command by calls of its own, while nothing else is in flight."""
-        self._lone = lone = _Lone(self, ticket)
-        lone.send()
-        if self._chance.happens(_GIVEN_UP):
-            self.later(_GIVEN_UP_S, lambda: self._give_up(lone))
-
-    def lone_answered(self, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
-        """The command sent alone has its answer."""
-        self._lone = None
-        self.client.take(ticket, sequence, answer)
-
-    def lone_failed(self, error: MatchEngineError) -> None:
-        """The command sent alone was refused, or has ended the session."""
-        self._lone = None
-        if not isinstance(error, RefusedError):
-            self.driver.end(error)
-
-    def _give_up(self, lone: _Lone) -> None:
-        if self._lone is lone:
-            self.lone_failed(UnknownOutcomeError(f"sequence {lone.command.sequence} was given up"))
 
     # --- Nodes -----------------------------------------------------------------------------
 
@@ -373,8 +335,6 @@ class SimulatedSession:
     def session_over(self, error: MatchEngineError, tickets: list[Ticket]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         del tickets
-        # Giving it up later would end the session again, and its client would abandon the next one.
-        self._lone = None
         self.client.over(error)
 
     def call(
@@ -382,52 +342,6 @@ class SimulatedSession:
     ) -> None:
         """Ask the services of one node, with a client's timeout."""
         self._network.call(self.client.id, address, round(timeout_s * SECOND), ask, done)
-
-
-class _Lone:
-    """A command that is sent by separate calls, and not on the stream."""
-
-    def __init__(self, session: SimulatedSession, ticket: Ticket) -> None:
-        self._session = session
-        self._ticket = ticket
-        self.command = LoneCommand(session.driver.commands, session.driver.commands.take_sequence())
-
-    def send(self) -> None:
-        """Send it to the leader when there is one."""
-        session, driver, sequence = self._session, self._session.driver, self.command.sequence
-        if driver.is_over:
-            return
-        if not driver.is_conversing:
-            session.later(_PAUSE_S, self.send)
-            return
-        commands, leader = driver.commands, driver.leader
-        request = SimulatedRequest(commands.session_id, sequence, commands.acknowledged, self._ticket.command)
-
-        def heard(result: object, error: Exception | None) -> None:
-            if not driver.is_over:
-                self._heard(leader, result, error)
-
-        identity = session.client.identity
-        session.call(leader, lambda services, reply: services.command(identity, request, reply), heard)
-
-    def _heard(self, leader: str, result: object, error: Exception | None) -> None:
-        session, sequence = self._session, self.command.sequence
-        hint = ""
-        try:
-            if isinstance(result, SimulatedResponse):
-                self.command.answered(sequence, result.answer.status)
-                session.lone_answered(self._ticket, sequence, result.answer)
-                return
-            failed = failure(error)
-            hint = failed.hint
-            self.command.failed(failed)
-        except MovedError:
-            pass
-        except MatchEngineError as ended:
-            session.lone_failed(ended)
-            return
-        session.driver.moved_from(leader, hint)
-        self.send()
 
 
 def _identity(client: int) -> str:

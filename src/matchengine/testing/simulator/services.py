@@ -17,7 +17,7 @@ from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.ingress.linearizable_read import BatchedReads
-from matchengine.replication.ingress.request_stream import RequestStream, answer
+from matchengine.replication.ingress.request_stream import RequestStream
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import slices
@@ -308,10 +308,6 @@ class SimulatedServices:
     def keep_alive(self, caller: str, session_id: int, reply: Reply) -> None:
         """A :class:`SessionStatus`."""
         self._answer(self._requests.keep_alive(session_id), reply, caller)
-
-    def command(self, caller: str, request: SimulatedRequest, reply: Reply) -> None:
-        """The one :class:`SimulatedResponse` to a command."""
-        self._answer(answer(self.commands, request), reply, caller)
 
     def read(self, query: int, reply: Reply) -> None:
         """(applied index, the machine's answer to the workload's query of this number)."""

@@ -1,7 +1,7 @@
 """The client's commands that are not orders: instruments, limits, grants, money and calendars.
 
 Rules of this file.  Each of these commands takes a sequence number of the session, in one queue with the orders.  It
-travels on their stream if the leader carries calls, and otherwise as a unary call.
+travels on their gRPC stream.
 """
 
 import asyncio
@@ -14,12 +14,10 @@ from typing import Any, Final, Literal, Unpack, cast
 from google.protobuf.message_factory import GetMessageClass
 
 from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
-from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
-from matchengine.exchange.layout import KIND_ORDERS, MAX_COMMANDS
+from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import Reason
-from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.ingress.request_ids import REMEMBERED_S, above_share, used_for_another
 from matchengine.replication.transport.grpc_endpoints import MAX_REQUEST_BYTES
@@ -489,7 +487,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         if (size := request.ByteSize()) > _MAX_CALL_BYTES:
             raise RefusedError(f"{method}: a request of {size} bytes is above the limit of {_MAX_CALL_BYTES}")
         response_type = GetMessageClass(service.methods_by_name[method].output_type)
-        call = MethodCall(f"/{service.full_name}/{method}", request, response_type, self._stand_in())
+        call = MethodCall(f"/{service.full_name}/{method}", request, response_type)
         deadline_s = asyncio.get_running_loop().time() + self.timeout_s
         is_sent = False
 
@@ -503,11 +501,6 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         except TimeoutError as timeout:
             raise self._no_answer(timeout, is_sent=is_sent, hint=timeout_hint) from None
         return call.response_in(response.call)
-
-    def _stand_in(self) -> bytes | None:
-        """An empty batch of orders, unless the client is a funder, whose stream refuses every batch."""
-        is_funder = self.channels.identity().startswith(f"{AccessRole.FUNDER.name.lower()} ")
-        return None if is_funder else pack_batch(b"", KIND_ORDERS)
 
 
 def _shortened(instruction: pb.Funding) -> pb.Funding:

@@ -1,4 +1,8 @@
-"""The stream of a session over binary order entry: packed batches on TCP, without a task for a command."""
+"""The stream of a session over binary order entry: packed batches on TCP, without a task for a command.
+
+That protocol has no administrative calls.  So the session moves to gRPC for them, which keeps them in order with the
+batches, and moves back with the next batch.
+"""
 
 import asyncio
 from typing import Any, cast
@@ -8,14 +12,30 @@ import grpc
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header
 from matchengine.replication.auth.identity import ANY_NODE
 from matchengine.replication.client.commands.command_queue import TIMEOUT_S
+from matchengine.replication.client.commands.grpc_stream import GrpcStream
 from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames
 from matchengine.replication.client.commands.session import ClientSession
-from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, SliceBounds
+from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
 from matchengine.replication.ingress.order_frames import ReportsFrame
 from matchengine.util.addresses import parse_address
 from matchengine.util.work_in_flight import abandon
 from matchengine.v1.exchange_pb2 import SubmitResponse
+
+
+def open_stream(session: ClientSession[Any, Any], calls: Calls, leader: str) -> CommandStream:
+    """The stream that can carry all commands in the session's queue."""
+    new_stream = _StreamForCalls if session.queued_calls else OrderEntryStream
+    return new_stream(session, calls, leader)
+
+
+class _StreamForCalls(GrpcStream[Any, Any]):
+    def write(self) -> None:
+        """See :class:`matchengine.replication.client.contracts.CommandStream`."""
+        if self._session.queued_calls:
+            super().write()
+        else:
+            self._session.driver.open_stream()
 
 
 class OrderEntryStream(asyncio.Protocol):
@@ -42,6 +62,9 @@ class OrderEntryStream(asyncio.Protocol):
     def write(self) -> None:
         """See :class:`matchengine.replication.client.contracts.CommandStream`."""
         session, transport = self._session, self._transport
+        if session.queued_calls:
+            self._driver.open_stream()
+            return
         if transport is None:
             return
         # A broken transport takes nothing, and asyncio would log a line for every order until it tells.

@@ -148,7 +148,7 @@ class Subscription:
         self._stream = await self._open_at(address)
         response = await self._read()
         if not await confirm_cluster(address, self._nodes.addresses, self._nodes.channels):
-            raise UnservedError("it belongs to another cluster, or is too old")
+            raise UnservedError("it belongs to another cluster")
         self.address = address
         return response
 

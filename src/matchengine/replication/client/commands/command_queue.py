@@ -1,10 +1,9 @@
 """The commands of a session that have no answer yet, in the order of their sequences.
 
 Rules of this file.  Answers remove commands from the front of the queue.  Only a command that no node can have is
-removed otherwise, and those behind it then move up.  A unary call that the stream cannot carry is made when it is first
-in the queue, and nothing is written meanwhile.  After a stream has broken, its commands are written to the next one,
-with the same sequences.  An answer in slices continues there at the position that was reached, because all nodes have
-the same bytes.  There is no IO and no clock, so the simulator runs this code.
+removed otherwise, and those behind it then move up.  After a stream has broken, its commands are written to the next
+one, with the same sequences.  An answer in slices continues there at the position that was reached, because all nodes
+have the same bytes.  There is no IO and no clock, so the simulator runs this code.
 """
 
 from collections import deque
@@ -15,14 +14,12 @@ from typing import Final, NamedTuple
 
 from matchengine.errors import (
     MatchEngineError,
-    RefusedError,
     SessionClosedError,
     SessionExpiredError,
     SessionRefusedError,
     SessionRolledBackError,
-    UnknownOutcomeError,
 )
-from matchengine.replication.client.contracts import CallFailure, SliceBounds
+from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import LinkTimeout
 
@@ -41,14 +38,12 @@ class MovedError(Exception):
 class NumberedCommand[C, T]:
     """A command without a complete answer; ``ticket`` is what the owner needs to complete it.
 
-    ``position`` is the received part of its answer, in the units of the slices.  ``is_call`` if it is the request of a
-    unary method.
+    ``position`` is the received part of its answer, in the units of the slices.
     """
 
-    __slots__ = ("command", "is_call", "position", "sequence", "ticket")
+    __slots__ = ("command", "position", "sequence", "ticket")
 
-    def __init__(self, sequence: int, command: C, ticket: T, *, is_call: bool = False) -> None:
-        self.is_call = is_call
+    def __init__(self, sequence: int, command: C, ticket: T) -> None:
         self.sequence = sequence
         self.command = command
         self.ticket = ticket
@@ -76,11 +71,7 @@ class CommandQueue[C, T]:
         self._next_sequence = 1
         self._queue: deque[NumberedCommand[C, T]] = deque()
         self._written = 0
-        #: Whether the node of the current stream has said that it takes calls there.
-        self.carries_calls = False
-        #: Whether the first command is in flight as a unary call.
-        self._is_calling = False
-        #: No node has a command with a higher sequence, apart from a unary call in flight.
+        #: No node has a command with a higher sequence.
         self._last_sent = 0
 
     def __len__(self) -> int:
@@ -95,66 +86,33 @@ class CommandQueue[C, T]:
         """The size of the commands on the stream without an answer."""
         return sum(size_of(numbered.command) for numbered in islice(self._queue, self._written))
 
-    def add(self, command: C, ticket: T, *, is_call: bool = False) -> None:
+    def add(self, command: C, ticket: T) -> None:
         """Append a command."""
-        self._queue.append(NumberedCommand(self.take_sequence(), command, ticket, is_call=is_call))
-
-    def take_sequence(self) -> int:
-        """The next sequence."""
-        sequence = self._next_sequence
+        self._queue.append(NumberedCommand(self._next_sequence, command, ticket))
         self._next_sequence += 1
-        return sequence
-
-    def may_be_logged(self, sequence: int) -> bool:
-        """Whether a node may have the command with this sequence, from a stream or from a call that has ended."""
-        return sequence <= self._last_sent
-
-    def sent(self, sequence: int) -> None:
-        """Note that a node may have the command with this sequence."""
-        self._last_sent = max(self._last_sent, sequence)
-
-    def give_back(self, sequence: int) -> None:
-        """Free the sequence of a command that no node has.  None has a later one, so those commands move up."""
-        self._queue = deque(numbered for numbered in self._queue if numbered.sequence != sequence)
-        for numbered in self._queue:
-            if numbered.sequence > sequence:
-                numbered.sequence -= 1
-        self._next_sequence -= 1
 
     def withdraw(self, ticket: T) -> bool:
         """Remove the command of a caller that has given up; False if a node may have it, or if it has ended."""
-        for numbered in islice(self._queue, int(self._is_calling), None):
-            if numbered.ticket is ticket and not self.may_be_logged(numbered.sequence):
-                self.give_back(numbered.sequence)
-                return True
-        return False
-
-    # --- unary calls -----------------------------------------------------------------------
-
-    def next_to_call(self) -> NumberedCommand[C, T] | None:
-        """The first command, if it is time to send it as a unary call.  It is in flight until :meth:`call_ended`."""
-        if self.carries_calls or self._is_calling or not self._queue or not self._queue[0].is_call:
-            return None
-        self._is_calling = True
-        return self._queue[0]
-
-    def call_ended(self) -> None:
-        """The unary call has ended.  Its command leaves the queue if it has been acknowledged."""
-        self._is_calling = False
-        if self._queue and self._queue[0].sequence <= self.acknowledged:
-            self._queue.popleft()
+        withdrawn = next((numbered for numbered in self._queue if numbered.ticket is ticket), None)
+        if withdrawn is None or withdrawn.sequence <= self._last_sent:
+            return False
+        self._queue.remove(withdrawn)
+        # No node has a later command either, so those can move up.
+        for numbered in self._queue:
+            if numbered.sequence > withdrawn.sequence:
+                numbered.sequence -= 1
+        self._next_sequence -= 1
+        return True
 
     # --- one stream ------------------------------------------------------------------------
 
     def next_to_write(self) -> NumberedCommand[C, T] | None:
         """The next command for this stream, which then counts as written; None if there is none."""
-        if self._written == len(self._queue) or self._is_calling:
+        if self._written == len(self._queue):
             return None
         numbered = self._queue[self._written]
-        if numbered.is_call and not self.carries_calls:
-            return None
         self._written += 1
-        self.sent(numbered.sequence)
+        self._last_sent = max(self._last_sent, numbered.sequence)
         return numbered
 
     def further_to_write[S: Sized](self: CommandQueue[S, T], max_count: int, max_bytes: int) -> list[S]:
@@ -172,7 +130,6 @@ class CommandQueue[C, T]:
     def stream_ended(self) -> None:
         """The stream has ended: all commands have to be written again."""
         self._written = 0
-        self.carries_calls = False
 
     def answered(self, sequence: int, status: int, part: SliceBounds | None = None) -> Taken[T]:
         """Match a response to the first command.
@@ -205,7 +162,6 @@ class CommandQueue[C, T]:
         """Clear the queue; returns the tickets of its commands."""
         tickets = [numbered.ticket for numbered in self._queue]
         self._queue.clear()
-        self._is_calling = False
         self._written = 0
         return tickets
 
@@ -262,39 +218,6 @@ def _refusal(sequence: int, status: int) -> MatchEngineError | MovedError:
 def status_name(status: int) -> str:
     """The name of the status, or its number if this version does not know it."""
     return SessionStatus(status).name if status in set(SessionStatus) else str(status)
-
-
-class LoneCommand[C, T]:
-    """Judges the unary calls with the command that has ``sequence``, while no other command is in flight."""
-
-    def __init__(self, commands: CommandQueue[C, T], sequence: int) -> None:
-        self.sequence = sequence
-        self._commands = commands
-
-    def answered(self, sequence: int, status: int) -> None:
-        """Check an answer; raises MovedError if the command must be sent again, or the error that ended the session."""
-        self._commands.check(sequence, status)
-        self._commands.sent(self.sequence)
-        if sequence != self.sequence:
-            raise MovedError
-        self._commands.acknowledged = sequence
-
-    def failed(self, failure: CallFailure) -> None:
-        """Judge a failed call; returns if the command must be sent again.
-
-        Raises RefusedError if the command was not executed, which frees its sequence.  Raises UnknownOutcomeError if
-        an earlier attempt may be in the log: the next command must not take the sequence, or it would get that answer.
-        A node that carries calls can tell what has become of the attempt, so its stream gets the command instead.
-        """
-        commands = self._commands
-        if failure.may_retry:
-            if not failure.is_refusal:
-                commands.sent(self.sequence)
-        elif not commands.may_be_logged(self.sequence):
-            commands.give_back(self.sequence)
-            raise RefusedError(failure.text)
-        elif not commands.carries_calls:
-            raise UnknownOutcomeError(f"sequence {self.sequence} was refused after a failure: {failure.text}")
 
 
 class Suspicion(Enum):

@@ -186,7 +186,7 @@ class SessionDriver[C, T]:
         self.leader = address
         if self.commands.session_id:
             self._owner.session_opened()
-            self._converse()
+            self.open_stream()
         else:
             self._open()
 
@@ -214,9 +214,10 @@ class SessionDriver[C, T]:
         else:
             self.commands.session_id = result.session_id
             self._owner.session_opened()
-            self._converse()
+            self.open_stream()
 
-    def _converse(self) -> None:
+    def open_stream(self) -> None:
+        """Open a stream to the leader, in place of the present one.  Unanswered commands are written again."""
         attempt = self._turn()
         self.streams += 1
         self._progress_before_stream = self.commands.progress

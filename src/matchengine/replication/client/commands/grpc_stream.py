@@ -8,7 +8,6 @@ import grpc
 
 from matchengine.replication.client.contracts import CallFailure, SliceBounds
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
-from matchengine.replication.contracts.failures import CARRIES_CALLS_KEY
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 from matchengine.util.work_in_flight import abandon
 
@@ -59,10 +58,6 @@ class GrpcStream[C, A]:
     async def _read_all(self) -> None:
         session, driver = self._session, self._session.driver
         try:
-            # A node that carries calls says so at once.  Any other sends its metadata with the first response.
-            if any(key == CARRIES_CALLS_KEY for key, _ in await self._call.initial_metadata()):
-                driver.commands.carries_calls = True
-                self.write()
             while (response := await self._stream.read()) is not grpc.aio.EOF:
                 self._take(response)
                 if session.watch is not None:

@@ -53,7 +53,6 @@ from matchengine.replication.client.commands.opening import Opening
 from matchengine.replication.client.commands.session_calls import SessionCalls
 from matchengine.replication.client.commands.slots import Slots
 from matchengine.replication.client.commands.tickets import Ticket, Wire
-from matchengine.replication.client.commands.unary_calls import UnaryCalls
 from matchengine.replication.client.contracts import ATTEMPT_S, CommandStream
 from matchengine.replication.client.nodes.connecting import cancellation_check, no_leader
 from matchengine.replication.client.nodes.grpc_calls import Calls, failure
@@ -150,7 +149,8 @@ class ClientSession[C, A]:
             nodes.given, self._calls, self, nodes.members, wire.command_bytes
         )
         self._slots = Slots(window, lambda: self.streams)
-        self._unary_calls = UnaryCalls(self, self._calls)
+        #: How many commands in the queue are from :meth:`call`.  Binary order entry cannot carry them.
+        self.queued_calls = 0
         self._opening = Opening(self._open)
         #: For ``reports_gaps``: the last submitted command while it has no answer, and the error that it got instead.
         self._last_submitted: Ticket[A] | None = None
@@ -439,19 +439,19 @@ class ClientSession[C, A]:
         return None if ticket is None else ticket.future
 
     async def call(self, command: C, on_queued: Callable[[bool], None], deadline_s: float = inf) -> A:
-        """Queue a command that is a :class:`UnaryCall`, and return its answer.  For ``deadline_s`` see :meth:`submit`.
+        """Queue the request of a unary method, and return its answer.  For ``deadline_s`` see :meth:`submit`.
 
-        Raises RefusedError if the unary call is refused; on the stream, a refusal comes as the answer.  If the caller
-        gives up while no node can have the command, the command is withdrawn.  Otherwise the session keeps retrying.
-        ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
+        If the caller gives up while no node can have the command, the command is withdrawn.  Otherwise the session
+        keeps retrying.  ``on_queued`` gets True when the command enters the queue, and False if it is withdrawn.
         """
 
         async def enqueue() -> Ticket[A]:
             await self._take_turn(deadline_s)
             ticket: Ticket[A] = Ticket(asyncio.get_running_loop().create_future(), None, keeps=False)
-            self.driver.commands.add(command, ticket, is_call=True)
+            ticket.on_end = (self._call_ended,)
+            self.queued_calls += 1
+            self.driver.add(command, ticket)
             on_queued(True)
-            self._unary_calls.send_next()
             return ticket
 
         await self.until_open()
@@ -462,8 +462,10 @@ class ClientSession[C, A]:
             if self.driver.commands.withdraw(ticket):
                 on_queued(False)
                 ticket.end()
-                self._unary_calls.send_next()
             raise
+
+    def _call_ended(self) -> None:
+        self.queued_calls -= 1
 
     async def _take_turn(self, deadline_s: float = inf, *, needs_leader: bool = True) -> None:
         """Return when the caller may queue its command.
@@ -549,7 +551,6 @@ class ClientSession[C, A]:
         self._enter(Ended(error, owes_news))
         if self._last_submitted in tickets:
             self._gap = error
-        self._unary_calls.cancel()
         for ticket in tickets:
             ticket.fail(error)
             ticket.end()
@@ -567,7 +568,6 @@ class ClientSession[C, A]:
         if ticket.on_end:
             ticket.end()
             self._nodes.answered(self.driver.leader)
-            self._unary_calls.call_if_due()
         try:
             ticket.take(self.wire, response, is_last=True)
         except Exception as error:
@@ -580,7 +580,6 @@ class ClientSession[C, A]:
         if on:
             self._has_leader.set()
             self._move_line()
-            self._unary_calls.call_if_due()
         else:
             self._has_leader.clear()
 
