@@ -19,7 +19,7 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.replication.backends.backup_restore import restore_backup
+from matchengine.replication.backends.backup_restore import checked_backup
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
@@ -132,7 +132,9 @@ def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: 
     write_moment(backup, exchange, index)
     machine = SessionMachine(ExchangeStateMachine(is_recorded=True))
     config = NodeConfig(node.id, node.address, data)
-    restore_backup(backup, config, machine, lambda _: (directory / DIRECTORY).rename(data / DIRECTORY))
+    with checked_backup(backup) as opened:
+        opened.load_into(machine)
+        opened.found_cluster(config, machine, lambda _: (directory / DIRECTORY).rename(data / DIRECTORY))
     return exchange.engine.totals()[1]
 
 

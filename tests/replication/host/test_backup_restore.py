@@ -3,7 +3,6 @@
 import pytest
 
 from matchengine.errors import DataDirError, NewerVersionError
-from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels
 from matchengine.replication.raft.types import Configuration, Entry, Server
@@ -16,6 +15,7 @@ from matchengine.replication.sessions import (
 )
 from matchengine.replication.storage.backup_file import BackupHeader, backup_chunks, write_backup
 from matchengine.replication.storage.storage import open_storage
+from restored_backups import restore_backup
 
 OLD_IDENTITY = 7
 

@@ -16,12 +16,12 @@ from tests.replication.conftest import on_each_backend
 from matchengine import Entry, Machine, MachineError, Node, NodeConfig, RefusedError, migration
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DataDirError
-from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.machines.defaults import changed_defaults
 from matchengine.replication.machines.differences import differences
 from matchengine.replication.machines.machine import codec_of
 from matchengine.replication.machines.shapes import describe
 from matchengine.replication.sessions import SessionMachine
+from restored_backups import restore_backup
 
 
 def put(*fields, **options):

@@ -96,18 +96,6 @@ def checked_backup(path: Path) -> Iterator[OpenBackup]:
         yield OpenBackup(reader)
 
 
-def restore_backup(
-    path: Path,
-    config: NodeConfig,
-    machine: SessionMachine,
-    add_files: Callable[[BackupReader], object] = lambda _: None,
-) -> RestoredBackup:
-    """Load the backup ``path`` into ``machine`` and found a cluster with it, as :class:`OpenBackup` describes."""
-    with checked_backup(path) as backup:
-        backup.load_into(machine)
-        return backup.found_cluster(config, machine, add_files)
-
-
 def _write_directory(
     backup: BackupReader, config: NodeConfig, machine: SessionMachine, add_files: Callable[[BackupReader], object]
 ) -> None:
