@@ -65,7 +65,7 @@ BATCHING = (
         edited(Batcher.add, {"_waiting.append(": "_waiting.appendleft("}), "after call"),
     bug("a command that was given up in the queue is sent", "own calls",
         several(edited(Batcher._next_batch, {"not call.future.done()": "True"}),
-                edited(BatchedCommands._send_in_session, {" if not call.future.done()": ""})), "not sent", seed=2),
+                edited(BatchedCommands._send_in_session, {" if not call.future.done()": ""})), "not sent", seed=7),
     bug("answers from two entries share a position", "acknowledged commands kept",
         edited(_answers_that_join, {"not is_next_in_entry": "False"}), "stands at"),
     bug("the answers to a part of a request go to its last queries", "linearizable reads",

@@ -3,9 +3,9 @@
 from planting import F, Planted, edited, like, steady
 
 from matchengine.replication.client.commands.order_entry_frames import OrderEntryFrames
-from matchengine.replication.ingress import order_connection
 from matchengine.replication.ingress.order_connection import OrderConnection
 from matchengine.replication.ingress.order_frames import FrameReader
+from matchengine.replication.ingress.slices import slices
 from matchengine.testing.simulator.timeline import MS
 
 #: Clients with so much in flight that their connections are full now and then.
@@ -28,13 +28,11 @@ ORDER_ENTRY = (
                 "        self._unanswered.appendleft(request)"}),
             (F.SUCCESSION,), habits=talkative, saying=r"answers \d+ on a connection that owes"),
     Planted("a slice is sent again from the beginning", "", "acknowledged commands kept",
-            edited(order_connection._reports, {"yield ReportsFrame(orders.sequence, reply.status, reply.value, "
-                                               "reply.place, position,": "yield ReportsFrame(orders.sequence, "
-                                               "reply.status, reply.value, reply.place, 0,"}),
-            (F.SUCCESSION,), habits=talkative, seed=1),
-    Planted("the last slice counts as a whole answer", "", "acknowledged commands kept",
-            edited(OrderEntryFrames._take, {"response.more or response.position": "response.more"}),
-            (F.SUCCESSION,), habits=talkative, seed=3),
+            edited(slices, {"start = header + position * unit": "start = header"}),
+            (F.SUCCESSION, F.KILL), habits=talkative, seed=2),
+    Planted("the first slice counts as a whole answer", "", "acknowledged commands kept",
+            edited(OrderEntryFrames._take, {"response.more or response.position": "response.position"}),
+            (F.SUCCESSION,), habits=talkative),
     Planted("orders acknowledge their own answers", "", "held answers",
             edited(OrderEntryFrames.next_to_write, {"commands.acknowledged,": "numbered.sequence,"}),
             (F.SUCCESSION,), habits=talkative),

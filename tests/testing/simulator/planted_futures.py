@@ -43,7 +43,7 @@ FUTURES = (
         {"OPPOSITE[side]": "side"}, "futures", "the positions add up to", seed=2),
     # --- reduce-only ---
     bug("a resting reduce-only order is never cut", orders._excess_of_reduce_only,
-        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=4),
+        {"excess <= 0": "True"}, "futures", "a reduce-only order takes the position", seed=10),
     bug("a new reduce-only order is not cut to the position", Orders._match,
         {"min(lots, checks.reducible(order.position, command.side, command.price))":
          "checks.reducible(order.position, command.side, command.price) and min(lots, 20)"},

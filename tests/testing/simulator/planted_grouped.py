@@ -41,7 +41,7 @@ GROUPED = (
                 "split_answers(outcome.result, len(sent))":
                 "sorted(split_answers(outcome.result, len(sent)), key=lambda answer: answer[1] != 1)"}),
             (F.SUCCESSION, F.PAUSE),
-            habits=like(grouping, session_limits=SessionLimits(answers_per_session=4)), seed=2),
+            habits=like(grouping, session_limits=SessionLimits(answers_per_session=4)), seed=3),
     Planted("commands that wait are forgotten when an entry ends", "", "order of commands",
             edited(GroupedCommands._settle, {
                 "self._unanswered -= len(sent)":

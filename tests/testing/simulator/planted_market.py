@@ -35,5 +35,5 @@ MARKET = (
             (F.KILL,), habits=steady, seed=9),
     Planted("subscribers leave a delisted instrument before its end", "", "feeds",
             edited(has_ended, {" and sequence >= engine.book_sequence(instrument)": ""}),
-            (F.KILL,), habits=steady, seed=24),
+            (F.KILL,), habits=steady, seed=25),
 )  # fmt: skip

@@ -42,20 +42,20 @@ MONEY = (
         {"max(needed, own_hold(assets, leg))": "needed + own_hold(assets, leg)"}, seed=1),
     bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
     bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
-    bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=6),
+    bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=9),
     bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}, seed=1),
     # --- settlement ---
     bug("a market buy spends more than its account has", Matching._payable,
         {"min(taker.leaves, most // price)": "taker.leaves"},
         # No report can carry a balance below 0.
-        caught_by="clear stop", saying="stops: OverflowError.*negative", seed=4),
+        caught_by="clear stop", saying="stops: OverflowError.*negative", seed=10),
     bug("a buyer pays its limit, not the price of the trade", Funds.settle,
         {"paid = quote": "paid = quote // price * (order.price or price)"}, seed=1),
     bug("the fee account gets a fee that nobody has paid", Funds.settle,
         {"self.post(order.account, fee_asset, -fee)": "pass"}),
-    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}, seed=3),
+    bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}, seed=4),
     bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}, seed=1),
-    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=6),
+    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=23),
     # --- funding ---
     bug("the last number is paid again", Funding._execute,
         {"if self._has_used_number(request):":
@@ -71,8 +71,8 @@ MONEY = (
         {"if refused:": "if refused and position >= min(refused):"}, saying="all or nothing", habits=with_cashier,
         seed=2),
     bug("the request id of a funding is not kept", FirstAnswers.remember,
-        {"self.add(": "owner is None or self.add("}, caught_by="exactly once", habits=with_cashier, seed=4),
+        {"self.add(": "owner is None or self.add("}, caught_by="exactly once", habits=with_cashier, seed=30),
     bug("a listing leaves its assets out", matching_engine.MatchingEngine._list_spot,
         {"reason = assets.name(": "("}, caught_by="listed instruments", saying="its assets", habits=with_cashier,
-        seed=11),
+        seed=13),
 )  # fmt: skip

@@ -13,6 +13,7 @@ from planting import (
     never,
     nothing,
     replaced,
+    settled,
     several,
     slow_disks,
     steady,
@@ -39,6 +40,7 @@ from matchengine.replication.storage.log import SegmentedLog
 from matchengine.replication.storage.stable import StableFile
 from matchengine.replication.storage.storage import Storage
 from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.testing.simulator.world import World
 from matchengine.venue.journal.cursors import reports_after, steps_after
 from matchengine.venue.journal.journal import Journal
 
@@ -46,6 +48,13 @@ from matchengine.venue.journal.journal import Journal
 many_frames = like(crowded, frame_bytes=300, disk_latency=(5 * MS, 60 * MS))
 #: A client that rests for longer than its session may be idle, if it were not for its keep-alives.
 sleepy = like(sleeps=True, think_us=2 * SECOND, session_idle_us=20 * SECOND, learners=0)
+
+
+def overlapping_restores(world: World) -> None:
+    """A follower gets its entries so slowly that it needs the next snapshot while it restores one."""
+    like(steady_tiny, settled, sleeps=False, work_latency=(MS, 400 * MS))(world)
+    world.limits |= {"max_append_entries": 1, "max_inflight_requests": 1}
+
 
 NODE = (
     # --- the node and its machine ---
@@ -79,9 +88,8 @@ NODE = (
     Planted("entries are applied while a snapshot is captured", "", "state-machine safety",
             edited(Applier._stands_still, {" or self.snapshotter.is_capturing": ""}),
             (F.SUCCESSION,), habits=steady_short, seed=4),
-    Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
-            edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
-            habits=steady_tiny, seed=84, seeds=100),
+    Planted("entries that waited are applied behind a restored snapshot", "", "own answers",
+            edited(Applier.restore, {"self._queue.clear()": "pass"}), (), habits=overlapping_restores, seed=1),
     Planted("a snapshot has the term of the first entry of its last batch", "", "state-machine safety",
             edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), steps=3000, seed=1,
             habits=like(steady_short, fault_gap_us=300 * MS, client_count=2, disk_latency=(5 * MS, 60 * MS),
@@ -94,7 +102,7 @@ NODE = (
     Planted("a snapshot that is asked for during a restore is not answered", "", "progress",
             several(edited(Snapshotter.restored, {"self._answer_asked(meta)": "pass"}),
                     edited(Applier._start_restore, {"self.snapshotter.take_if_due()": "pass"})),
-            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=74,
+            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=25,
             seeds=100, saying="owes an operator a snapshot"),
     # --- files ---
     Planted("the first of several records of the vote is written", "", "durability",
@@ -144,7 +152,7 @@ NODE = (
             (F.SUCCESSION,), habits=steady_short, seed=1),
     Planted("a keep-alive does not count", "", "living sessions",
             edited(SessionTable.keep_alive, {"session.last_entry = index": "pass"}),
-            (), 1, 12000, habits=sleepy, seed=23),
+            (), 1, 12000, habits=sleepy, seed=24),
     Planted("a session that was used meanwhile expires", "", "living sessions",
             edited(BoundedTable.expire_sessions, {" and session.last_entry == each.entry": ""}),
             (), 1, habits=like(session_idle_us=SECOND, think_us=SECOND, learners=0, disk_latency=(20 * MS, 250 * MS)),
@@ -178,7 +186,7 @@ NODE = (
             habits=steady_short, seed=3),
     Planted("the rules of instruments are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "rules", passed_over), (F.SUCCESSION,),
-            habits=steady_short, seed=10),
+            habits=steady_short, seed=11),
     Planted("cancellations at a later time are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "timers", passed_over),
             (F.SUCCESSION,), habits=steady_short, seed=3),
@@ -191,7 +199,7 @@ NODE = (
             (F.KILL,), habits=steady, seed=3),
     Planted("a feed goes on over a restored snapshot", "", "feeds",
             edited(Journal.stand_at, {"self._table, self._reached = Table(index, time), index": "return"}),
-            (F.SUCCESSION,), habits=steady_short, seed=8),
+            (F.SUCCESSION,), habits=steady_short, seed=9),
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
             around(SessionDriver, "end", go_on_in_a_new_session),

@@ -14,11 +14,11 @@ from planting import (
     long_logs,
     overtaken_snapshots,
     replaced,
+    settled,
     several,
     slow_disks,
     steady,
     steady_short,
-    steady_tiny,
 )
 from plants import join_round
 
@@ -34,7 +34,7 @@ from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.writes import Writes
 from matchengine.testing.simulator import ambush
 from matchengine.testing.simulator import simulation as watchdog
-from matchengine.testing.simulator.context import USUAL_WORK
+from matchengine.testing.simulator.context import USUAL_WORK, Moment
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.world import World
 
@@ -76,7 +76,7 @@ RAFT = (
             edited(RaftLog.is_up_to_date, {
                 "(last_term, last_index) >= (self.last_term, self.last_index)":
                 "(last_index, last_term) >= (self.last_index, self.last_term)"}),
-            (F.SUCCESSION,), habits=steady, seed=4),
+            (F.SUCCESSION,), habits=steady, seed=11),
     Planted("a candidate counts its own vote before it is durable", "", "election safety",
             edited(Candidacy.stand, {"self._granted = set()": "self._granted = {core.id}"}),
             (F.SUCCESSION, F.PAUSE), 5, habits=slow_disks, seed=10),
@@ -106,7 +106,7 @@ RAFT = (
                 "behind = max(proven, log.commit) + 1\n"
                 "    conflict = conflict or (behind if behind <= log.last_index else 0)\n"
                 "    if conflict:\n"}),
-            (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=2),
+            (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=3),
     Planted("entries are compared with the log as it was before its cut", "", "durable claims",
             edited(follower._receive_entries, {"request.entries, log.last_index)": "request.entries, last)"}),
             (F.SUCCESSION,), habits=steady, seed=19),
@@ -138,8 +138,9 @@ RAFT = (
                 replaced(watchdog, "_INTERVAL_S", 0.1),
                 # It needs logs of two leaders that the one before them has not seen.
                 replaced(ambush, "_TWO_LEADERS", 1.0)),
-            (F.SUCCESSION,), habits=like(narrow, fault_gap_us=500 * MS, think_us=40 * MS, disk_latency=(MS, 10 * MS)),
-            seed=33),
+            (F.SUCCESSION,), steps=4000, seed=7,
+            habits=like(narrow, settled, fault_gap_us=500 * MS, think_us=40 * MS, sleeps=False, client_count=2,
+                        disk_latency=(MS, 10 * MS), work_latency=(10 * MS, 40 * MS))),
     # --- reads ---
     Planted("a read begins at the applied index", "thesis 6.4", "linearizable reads",
             edited(Leadership._begin_reads, {"self._core.log.commit": "self._core.log.applied"}), TRAPS, habits=hasty,
@@ -154,7 +155,8 @@ RAFT = (
             edited(Leadership.resign, {"self.reads.give_up()": "()"}), (F.SUCCESSION,), steps=5000,
             habits=like(steady, client_count=1), seed=1),
     Planted("reads wait for a voter that was removed", "", "prompt leaders",
-            edited(Leadership._make_change, {"self._confirm_reads()": "pass"}), PAIRS, 2, habits=pair, seed=28),
+            edited(Leadership._make_change, {"self._confirm_reads()": "pass"}), PAIRS, 2, 4000,
+            habits=like(pair, settled, hasty, think_us=20 * MS, burst=1), seed=7),
     Planted("entries wait for a voter that was removed", "", "prompt leaders",
             edited(Leadership._make_change, {"self._advance_commit()": "pass"}), PAIRS, 2, habits=pair, seed=52,
             seeds=100),
@@ -169,7 +171,8 @@ RAFT = (
             edited(Membership.commit, {"[0] <= index": "[0] < index"}), CHANGES, habits=hasty),
     Planted("a start overlooks members right behind the snapshot", "", "members of the log",
             edited(Membership.__init__, {"entry.index > start": "entry.index > start + (start > 0)"}),
-            (F.MEMBERSHIP, F.KILL), habits=like(steady_tiny, fault_gap_us=300 * MS), seed=17),
+            (F.AMBUSH, F.MEMBERSHIP, F.KILL), steps=4000,
+            habits=like(hasty_tiny, calm, moments=(Moment.CHANGE_PENDING,)), seed=2),
     # --- snapshots ---
     Planted("the entry before a log has the term of the snapshot", "", "log matching",
             edited(RaftLog.compact, {"self._base_term = self.term(upto)": "self._base_term = snapshot.term"}),

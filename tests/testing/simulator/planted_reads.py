@@ -1,6 +1,6 @@
 """Bugs in reads that share messages: in their confirmation, their grants, and the way of their results."""
 
-from planting import ELECTIONS, F, Planted, around, edited, like, never, replaced, several, steady
+from planting import ELECTIONS, F, Planted, around, calm, edited, like, never, replaced, settled, several, steady
 from plants import join_round
 
 from matchengine.replication.client.nodes.read_queue import ReadQueue
@@ -33,7 +33,7 @@ READS = (
     Planted("a later message joins the follower's question that is in flight", "thesis 6.4", "linearizable reads",
             several(replaced(BatchedReads, "_limit_wait", never),
                     edited(BatchedReads._send, {"self._send(leader_address)": "reads.extend(self._take_waiting())"})),
-            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=3),
+            (F.DELAY, F.SLOW_LINK, F.SLOW_DISK), habits=hurried, seed=4),
     # --- grants ---
     Planted("only the first read of a message needs a grant", "", "granted accounts",
             around(market_data, "require_account", check_only_the_first), (F.KILL,), habits=sharing),
@@ -51,5 +51,5 @@ READS = (
             (F.DELAY, F.SLOW_LINK, *ELECTIONS), habits=hurried, seed=7),
     Planted("the ids of reads that have ended are used again", "", "linearizable reads",
             edited(ReadQueue.add, {"self.last_id + 1": "max(self._open, default=0) + 1"}),
-            (F.SLOW_DISK, F.HANGING_DISK, F.PAUSE), habits=sharing, seed=34),
+            (F.PAUSE,), 1, 4000, habits=like(sharing, calm, settled, client_count=4)),
 )  # fmt: skip

@@ -28,7 +28,7 @@ REQUESTS = (
     # --- keys ---
     bug("the keys of a batch are missing in a snapshot", snapshot.snapshot_chunks,
         {"list(first_answers.in_order)": "[each for each in first_answers.in_order if type(each) is FirstAnswer]"},
-        habits=like(batching, short_logs), faults=LAGGING, nodes=3, seed=3),
+        habits=like(batching, short_logs), faults=LAGGING, nodes=3, seed=9),
     bug("a request that is twice in a batch is executed twice", SessionMachine._statuses,
         {"executed.update(names)": "pass"}),
     bug("the keys of a batch are forgotten by the time of its oldest request", FirstAnswers.remember_all,

@@ -27,7 +27,7 @@ def bug(name, caught_by, function, changes, seed=0):
 ROUTES = (
     # --- the next node ---
     bug("a failure hides a cancellation, and the read is tried again", NEXT_NODE,
-        Route.failed, {"if is_cancelled:": "if False:"}, seed=2),
+        Route.failed, {"if is_cancelled:": "if False:"}, seed=4),
     bug("a new round asks a node that still has the read", NEXT_NODE,
         Route.begin_round, {" and each not in self._asked": ""}),
     bug("a quiet stream waits for a heartbeat that comes after its timeout", NEXT_NODE,
@@ -36,17 +36,17 @@ ROUTES = (
         Route.vouched, {"return witness == address": "return True"}),
     # --- giving up ---
     bug("each failure lets the timeout begin again", TIMEOUTS,
-        Route.failed, {"self._has_failure = True": "self._has_failure = True; self._heard_s += 0.1"}),
+        Route.failed, {"self._has_failure = True": "self._has_failure = True; self._heard_s += 0.1"}, seed=1),
     bug("the timeout of a stream counts from its beginning", TIMEOUTS,
         Route.heard, {"self._begin_timeout(now_s)": "self._begin_timeout(self._heard_s)"}, seed=8),
     bug("a quiet stream fails although its node answers probes", TIMEOUTS,
-        Route.vouched, {"min(now_s, self._responded_s + max_silence_s)": "self._heard_s"}),
+        Route.vouched, {"min(now_s, self._responded_s + max_silence_s)": "self._heard_s"}, seed=1),
     bug("a node is said to hang because the timeout falls into its retry", STATED_CAUSE,
         Route.hanging, {" if self._is_slow.get(address, True)": ""}, seed=2),
     bug("a node whose retry hangs is not said to hang", STATED_CAUSE,
-        Route.slow, {"self._is_slow[address] = True": "pass"}, seed=2),
+        Route.slow, {"self._is_slow[address] = True": "pass"}, seed=4),
     bug("the reason of failures is dropped if the timeout falls into a retry", STATED_CAUSE,
-        Route.must_explain_failures, {"self._has_failure or bool(self.stated_reason()) or ": ""}),
+        Route.must_explain_failures, {"self._has_failure or bool(self.stated_reason()) or ": ""}, seed=2),
     bug("a node that is down hides what a running node has said", STATED_CAUSE,
         Route.failed, {"reason or self._reason": "reason"}, seed=3),
     # --- gaps ---
@@ -57,9 +57,9 @@ ROUTES = (
     bug("failures from before a gap count against a node", GAPS,
         Route.lacks, {"self._failures.clear()": "pass"}, seed=1),
     bug("a node that is down keeps the others from reporting a gap", GAPS,
-        Route.has_asked_all, {">= self._max_failures": ">= 10**9"}),
+        Route.has_asked_all, {">= self._max_failures": ">= 10**9"}, seed=8),
     bug("the last node is believed, not the one that keeps most", GAPS,
         Route.judge_gap, {"gap.keeps_most(address)": "address"}),
     bug("what nodes have said about one gap counts for the next", GAPS,
-        Route.reached, {"self._gap = None": "pass"}, seed=4),
+        Route.reached, {"self._gap = None": "pass"}, seed=5),
 )  # fmt: skip

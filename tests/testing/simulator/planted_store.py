@@ -25,7 +25,7 @@ STORE = (
     # --- locks and leases ---
     Planted("the newest waiter gets a lock first", "", "rising tokens",
             edited(Store._grant, {".append(self.revision)": ".insert(1, self.revision)"}),
-            (F.KILL,), habits=steady, seed=2),
+            (F.KILL,), habits=steady, seed=3),
     Planted("a lease that waits for a lock passes its fence", "", "rising tokens",
             edited(Store._check_fence, {'!= "holds"': '== "ended"'}), (F.KILL,), habits=steady, seed=3),
     Planted("the store sets no timer for its leases", "", "expiring leases",

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from matchengine.replication.raft.settings import FAST
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.testing.simulator.context import USUAL_WORK
 from matchengine.testing.simulator.faults import Fault
@@ -235,6 +236,8 @@ def like(*others: Habits, **settings: Any) -> Habits:
 
 #: A fault about every 600 ms: time enough for an election.
 steady = like(fault_gap_us=600 * MS, think_us=60 * MS)
+#: All members are voters from the start, and elections are short.
+settled = like(learners=0, grows=False, timing=FAST)
 hasty = like(fault_gap_us=100 * MS)
 steady_short = like(short_logs, steady)
 steady_tiny = like(tiny_logs, steady)

@@ -372,6 +372,7 @@ def answer_shortly(
 
 def renumber(self: CommandQueue[Any, Any]) -> None:
     self._written = 0
+    self._next_sequence = self._last_sent + 1
     for numbered in self._queue:
         numbered.sequence = self._next_sequence
         self._next_sequence += 1
@@ -417,8 +418,7 @@ def go_on_in_a_new_session(
     """What had no answer when the session expired is sent again in the next one."""
     commands = self.commands
     if isinstance(error, SessionExpiredError) and not any(numbered.position for numbered in commands._queue):
-        commands.session_id = commands.acknowledged = 0
-        commands._next_sequence = 1
+        commands.session_id = commands.acknowledged = commands._last_sent = 0
         renumber(commands)
         self._search_again("")
     else:

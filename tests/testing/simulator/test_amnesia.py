@@ -9,6 +9,7 @@ from planted import plain
 from planted_debts import WIPES, forgetful, grown, without_the_rule
 from planting import like, with_habits
 
+from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import (
     NO_DEBT,
     SPENT_VOTE,
@@ -20,14 +21,15 @@ from matchengine.replication.raft.types import (
     Restored,
     Server,
 )
-from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, run
+from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, amnesia, run
 from matchengine.testing.simulator.amnesia import Situation
 from matchengine.testing.simulator.faults import ALL
 from matchengine.testing.simulator.host import End
-from matchengine.testing.simulator.invariants import Claims, Seen
+from matchengine.testing.simulator.invariants import PROGRESS, Claims, Seen
 from matchengine.testing.simulator.promise_rules import KeptPromises
 from matchengine.testing.simulator.rules import RealMajorities
 from matchengine.testing.simulator.timeline import SECOND
+from matchengine.testing.simulator.unsafe_wipes import has_unseen_change, is_last_without_debt
 from matchengine.testing.simulator.world import World
 
 FAULTS = (Fault.AMNESIA, Fault.MEMBERSHIP, Fault.POWER)
@@ -37,16 +39,34 @@ def test_the_fault_is_on_by_default():
     assert Fault.AMNESIA in ALL
 
 
-def test_the_founder_keeps_its_disk_while_the_second_voter_is_in_debt():
-    result = run(Plan(seed=1637111011, steps=1718, nodes=3, keep=(1, 2, 19, 24)))
-    assert result.failure is None
-    assert not result.counts.get(Situation.SOLE_FOUNDER)
-
-
-def test_the_last_old_voter_that_knows_of_a_new_one_keeps_its_disk(monkeypatch):
+@pytest.mark.ci
+def test_the_founder_keeps_its_disk_while_the_second_voter_is_in_debt(monkeypatch):
     with_habits(like(plain, grown))(monkeypatch)
-    plan = Plan(414040327, 7500, nodes=5, faults=FAULTS, keep=(4, 8, 11, 13, 17, 18, 19, 20))
+    plan = Plan(seed=75, steps=1500, nodes=3, faults=WIPES)
     assert run(plan).failure is None
+    other_guards = [guard for guard in amnesia._UNSAFE_WIPES if guard is not is_last_without_debt]
+    monkeypatch.setattr(amnesia, "_UNSAFE_WIPES", other_guards)
+    unguarded = run(plan)
+    assert unguarded.counts[Situation.SOLE_FOUNDER]
+    assert unguarded.failure.invariant == PROGRESS
+
+
+@pytest.mark.parametrize(("terms", "is_unsafe"), [([1], True), ([1, 2, 2], False)], ids=["lacks it", "holds it"])
+def test_the_last_old_voter_that_knows_of_a_new_one_keeps_its_disk(terms, is_unsafe):
+    """Of the old voters, n2 has missed the addition of n4, and n3 is catching up with these ``terms``."""
+    old = [Server(name, f"{name}:1") for name in ("n1", "n2", "n3")]
+    new = [*old, Server("n4", "n4:1")]
+    seen = Seen()
+    seen.committed = [
+        Entry(1, 1, EntryType.CONFIGURATION, encode_configuration(Configuration(tuple(old)))),
+        Entry(2, 2, EntryType.NOOP, b""),
+        Entry(3, 2, EntryType.CONFIGURATION, encode_configuration(Configuration(tuple(new)))),
+    ]
+    seen.claims["n2"] = disk([1, 2], HardState(2, "n1"))
+    seen.claims["n3"] = disk(terms, HardState(2, SPENT_VOTE, Position(2, 4)))
+    hosts = {server.id: SimpleNamespace(id=server.id, damaged=False) for server in new}
+    cluster = SimpleNamespace(hosts=hosts, checkers=SimpleNamespace(seen=seen))
+    assert has_unseen_change(cluster, hosts["n1"]) == is_unsafe
 
 
 @pytest.mark.ci

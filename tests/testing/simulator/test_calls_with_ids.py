@@ -10,7 +10,7 @@ from collections import Counter, deque
 from types import SimpleNamespace
 
 import pytest
-from id_clients import LibraryClient, Trader
+from id_clients import IdClient, LibraryClient, Trader
 from id_rules import OrderIdRules, RequestIdRules
 from planted import check_caught, plain
 from planted_batching import FAILOVERS
@@ -19,18 +19,22 @@ from planting import F, around, like, with_habits
 from simulated_loop import SimulatedLoop
 from store_workload import StoreWorkload
 
+from matchengine.errors import SessionExpiredError
+from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.client.batching import Batcher
 from matchengine.replication.client.nodes import connecting
 from matchengine.replication.server import own_session
-from matchengine.replication.sessions import MAX_SESSION_ID
+from matchengine.replication.sessions import MAX_SESSION_ID, SessionLimits
 from matchengine.testing.simulator import Plan, run
+from matchengine.testing.simulator.context import SmallSteps
 from matchengine.testing.simulator.grant_rules import GrantedAccounts
 from matchengine.testing.simulator.rules import ExactlyOnce
 from matchengine.testing.simulator.session_rules import OwnAnswers
+from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
 from matchengine.venue.client import request_ids
-from matchengine.venue.server import order_entry
+from matchengine.venue.server import id_admission, order_entry
 
 RECENT_REQUESTS = 12
 #: After a jump of the clock, ids are forgotten early.
@@ -126,22 +130,55 @@ def test_the_same_seed_is_the_same_run(monkeypatch, workload):
     assert counts_of(workload, 1, steps=3000, faults=FAULTS) == counts_of(workload, 1, steps=3000, faults=FAULTS)
 
 
+def run_until_seen(seen, faults=FAILOVERS, first_seed=0, **settings):
+    """Check every rule in one run after the other, until the test has noted its situation in ``seen``."""
+    with pytest.MonkeyPatch.context() as patch:
+        with_habits(like(plain, failing_over_with_ids, **settings))(patch)
+        for seed in range(first_seed, first_seed + 30):
+            counts_of(Exchange(), seed, steps=5000, nodes=3, faults=faults)
+            if any(seen):
+                return
+    pytest.fail("no run reaches the situation")
+
+
 @pytest.mark.ci
 def test_every_rule_holds_when_a_batch_fails_after_the_end_of_its_stream(monkeypatch):
-    with_habits(with_ids)(monkeypatch)
-    counts_of(Exchange(), 581443539, faults=FAULTS)
+    seen = []
+
+    def shielded(original, outcome):
+        waiter = original(outcome)
+        # Asking for the error would hide that nobody else has retrieved it.
+        outcome.add_done_callback(lambda _: seen.append(waiter.cancelled() and outcome._exception is not None))
+        return waiter
+
+    around(id_admission, "shielded", shielded)(monkeypatch)
+    run_until_seen(seen)
 
 
 @pytest.mark.ci
 def test_every_rule_holds_when_a_late_repetition_needs_the_journals_files(monkeypatch):
-    with_habits(with_ids)(monkeypatch)
-    counts_of(Exchange(), 414040266, faults=FAULTS)
+    seen = []
+
+    def run_in_executor(original, *arguments):
+        seen.append(True)
+        return original(*arguments)
+
+    around(SimulatedLoop, "run_in_executor", run_in_executor)(monkeypatch)
+    retention = SmallSteps(max_bytes=MAX_INT64, max_age_ns=MAX_INT64, table_bytes=8000)
+    run_until_seen(seen, first_seed=6, retention=retention, journal_memory=0)
 
 
 @pytest.mark.ci
 def test_every_rule_holds_when_the_cluster_has_forgotten_a_session(monkeypatch):
-    with_habits(with_ids)(monkeypatch)
-    counts_of(Exchange(), 2360397337, faults=FAULTS)
+    seen = []
+
+    def session_over(original, client, tell_callers, error, tickets):
+        is_unknown = isinstance(error, SessionExpiredError) and error.is_unexplained
+        seen.append(is_unknown and client.queue.acknowledged > 0)
+        original(client, tell_callers, error, tickets)
+
+    around(IdClient, "_session_over", session_over)(monkeypatch)
+    run_until_seen(seen, (F.PARTITION,), session_limits=SessionLimits(endings=0), session_idle_us=SECOND)
 
 
 @pytest.mark.nightly

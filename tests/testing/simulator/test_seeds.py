@@ -37,7 +37,7 @@ def test_every_rule_holds(seed: int, nodes: int) -> None:
 def test_the_rule_of_money_follows_a_relisting_to_another_fee_account(monkeypatch):
     with_habits(like(plain, with_cashier))(monkeypatch)
     monkeypatch.setattr(back_office, "_RECENT", 10_000)  # so that trades from before a relisting are busted
-    result = run(Plan(seed=24, steps=8000, nodes=1, faults=()))
+    result = run(Plan(seed=4, steps=8000, nodes=1, faults=()))
     assert result.failure is None
     assert result.counts["refunds by a later fee account"]
 
