@@ -1,11 +1,12 @@
 """Bugs in the store, in watches and in timers, which only the store's workload reaches."""
 
-from planting import ELECTIONS, READING, F, Planted, always, crowded, edited, nothing, replaced, steady
+from planting import ELECTIONS, READING, F, Planted, always, crowded, edited, nothing, replaced, several, steady
 
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.timers import Timers
 from matchengine.replication.ingress.watches import Watches
 from matchengine.store import Store
+from matchengine.testing.simulator import simulated_process
 
 
 async def read_at_once(node):
@@ -38,8 +39,10 @@ STORE = (
             edited(Watches.serve, {"await read_index(self._node)": "await wait_readable(self._node, 0)"}),
             ELECTIONS, habits=steady),
     Planted("a watched query is evaluated during a command", "", "ordered watches",
-            edited(Watches.publish, {"await wait_readable(self._node, 0)": "self._node.applied"}),
-            (F.SLOW_DISK,), habits=crowded),
+            several(edited(Watches.publish, {"await wait_readable(self._node, 0)": "self._node.applied"}),
+                    # It needs a long command right behind the one that has woken the watches.
+                    replaced(simulated_process, "_LONG_EVERY", 1)),
+            (F.SLOW_DISK,), steps=3000, habits=crowded, seed=9),
     Planted("a result that changes while its watcher is busy is not sent", "", "ordered watches",
             edited(Watches.serve, {"sent = result": "sent = watched.result"}), (F.KILL,), habits=steady),
     Planted("a node confirms its watches without evaluating them again", "", "watchers get the newest result",
