@@ -101,11 +101,12 @@ async def test_no_order_is_rejected_or_doubled_at_any_step(tmp_path, previous_so
                 async with deployment.web_gateway(released) as web, deployment.fix_gateway(released) as fix:
                     market.log_on(fix)
                     await upgrade_nodes(cluster, market, web)
-                async with deployment.web_gateway(COMMAND) as web, deployment.fix_gateway(COMMAND) as fix:
-                    await market.resend(web)
-                    market.log_on(fix)
-                    await market.list_instrument()
-                    await market.buy(web)
+                async with deployment.web_gateway(COMMAND) as web:
+                    await market.resend(web)  # first, because the requests have a window
+                    async with deployment.fix_gateway(COMMAND) as fix:
+                        market.log_on(fix)
+                        await market.list_instrument()
+                        await market.buy(web)
             finally:
                 market.alice.disconnect()
             await agree(cluster, trader)
