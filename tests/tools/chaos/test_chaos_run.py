@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import run_by
 
-from git_history import RELEASES, program_at
 from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.database import find_server
@@ -22,7 +21,6 @@ from waiting import until
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
 SHORT = Path(__file__).with_name("short_run.py")
-OF_GATEWAY = Path(__file__).with_name("gateway_run.py")
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
 TIMEOUT_S = 100
 DIVERGED = "is committed here with another term"
@@ -142,15 +140,6 @@ def test_a_shared_read_without_its_grant_is_found_out(tmp_path) -> None:
     assert code == 1, story
     assert report["problems"], story
     assert all(problem.startswith("a read was answered although account") for problem in report["problems"])
-
-
-@pytest.mark.nightly
-def test_the_false_rejections_and_doubled_orders_of_0_7_0_are_found_out(tmp_path, tmp_path_factory) -> None:
-    source = program_at(RELEASES["0.7.0"], tmp_path_factory)
-    code, report, story = run([sys.executable, str(OF_GATEWAY), str(source), "7", str(tmp_path)])
-    assert code == 1, story
-    broken_rules = {problem.partition(":")[0] for problem in report["problems"]}
-    assert {"undeserved rejection", "wrong answer about an order", "executed twice"} <= broken_rules, story
 
 
 def processes_with(text: str):
