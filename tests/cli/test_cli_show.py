@@ -14,6 +14,7 @@ from matchengine.cli.feeds import _shown
 from matchengine.cli.main import main
 from matchengine.cli.show import console, open_order_line, order_table, show_reports
 from matchengine.data.archive import ArchiveProgress
+from matchengine.exchange.layout import TRADE
 from matchengine.util.printable import json_line
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -101,7 +102,8 @@ def test_an_order_that_waits_is_shown_with_its_stop_price(capsys, price, shown):
 def test_trades_go_on_behind_those_that_are_no_longer_kept(monkeypatch, capsys):
     async def responses(_nodes, _open_stream, _after, **_options):
         yield pb.TradesResponse(sequence=40, gap=True, complete_since=10**18)
-        yield pb.TradesResponse(sequence=43, trades=[pb.Trade(trade_id=9, price="1.00", quantity="5")])
+        acme = pb.Instrument(instrument=1, symbol="ACME", tick_size="0.01", lot_size="1")
+        yield pb.TradesResponse(sequence=43, packed=TRADE.pack(9, 100, 5, 7, 10**18, pb.SIDE_BUY), instrument=acme)
 
     monkeypatch.setattr(FeedNodes, "stream", responses)
     assert main(["trades", "ACME", "--after", "0"]) == 0
