@@ -60,6 +60,17 @@ def test_the_market_follows_one_child_to_its_end(method, kind):
 
 
 @each_method
+def test_the_market_follows_a_child_that_is_killed_to_its_end(method):
+    report = json.loads(run("killed_trader", method, "processes").stdout)
+    assert report["ended"][11:16] == "07:11"
+
+
+def test_the_market_follows_a_bot_that_skips_its_cleanup_to_its_end():
+    report = json.loads(run("abrupt_trader", "fork").stdout)
+    assert report["ended"][11:16] == "07:11"
+
+
+@each_method
 def test_a_child_that_hangs_is_shown(method):
     stderr = run("hanging_trader", method, "processes", timeout_s=2, exit_code=2).stderr
     assert re.search(r"every_start.py:\d+: (while True|pass)", stderr)

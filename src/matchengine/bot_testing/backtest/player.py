@@ -91,6 +91,12 @@ class Player:
         """Return when the market stands.  The bot gets no more responses, so it stands too."""
         self._venue.run(self._pause())
 
+    def catch_up_with_ended_bot(self, bots_ms: int) -> None:
+        """The market trails the process that moves it, but lasts as long, even if that process was killed."""
+        self.pause()
+        if self._trading_process and bots_ms > self.now_ms:
+            self.advance_towards(bots_ms)
+
     def forget_bot(self) -> None:
         """The bot's processes have ended, and others may take their place."""
         self._venue.run(self._end_links())

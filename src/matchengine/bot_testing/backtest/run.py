@@ -255,6 +255,8 @@ class _Run:
         while self._player.now_ms < self._market.end_ms:
             exit_code = bot.poll()
             self._require_no_refusal()
+            if exit_code is not None:
+                self._player.catch_up_with_ended_bot(self._clock_settings.bots_ms())
             if exit_code:
                 return Ending(f"the bot has crashed with exit code {exit_code}", has_crashed=True)
             if exit_code == 0:

@@ -6,6 +6,7 @@ import json
 import multiprocessing
 import os
 import random
+import signal
 import sys
 import threading
 import time
@@ -37,6 +38,11 @@ def trade(rest_s: float = FOR_EVER_S) -> None:
     time.sleep(60)
     buy()
     time.sleep(rest_s)
+
+
+def trade_and_die() -> None:
+    trade(600)
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 def compute() -> None:
@@ -105,6 +111,15 @@ def sleeping_worker(start: Start) -> None:
 
 def one_trader(start: Start) -> None:
     start(trade, 600)()
+
+
+def killed_trader(start: Start) -> None:
+    start(trade_and_die)()
+
+
+def abrupt_trader() -> None:
+    trade(600)
+    os._exit(0)
 
 
 def hanging_trader(start: Start) -> None:

@@ -89,11 +89,6 @@ class MarketClock:
         if self._venue_ms // 1000 < self.now_ms // 1000:
             self.settle()
 
-    def catch_up_at_exit(self) -> None:
-        """The market lasts as long as the process that moves it."""
-        if self._link.has_advanced:
-            self.catch_up()
-
     def _follow_ancestor(self) -> None:
         if not self._link.is_worker():
             return

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import io
 import json
 import os
@@ -68,7 +67,6 @@ def install() -> None:
     traffic.install(turns.takes_turns)
     DescriptorWaits(traffic, turns).install()
     _replace_clocks(clock, link, on_read)
-    atexit.register(clock.catch_up_at_exit)
     FileTimes(settings, clock, link).install()
     _seed_chance(settings.seed)
     _refuse_compiled_clients(link)

@@ -23,7 +23,7 @@ LINK_VARIABLE: Final = "MATCHENGINE_BOT_CLOCK"
 _FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
 REQUEST: Final = struct.Struct("!bqq")
 RESPONSE: Final = struct.Struct("!qq")
-#: The content of the ``time_file``, from which workers learn the bot's time.
+#: The content of the ``time_file``, from which workers and the backtest learn the bot's time.
 SHARED_TIME: Final = struct.Struct("q")
 #: A record of the ``starts_file``.
 START: Final = struct.Struct("!qq")
@@ -68,6 +68,10 @@ class ClockSettings(NamedTuple):
         Path(self.time_file).touch()
         with open(self.time_file, "r+b") as shared:
             shared.write(SHARED_TIME.pack(self.start_ms))
+
+    def bots_ms(self) -> int:
+        """The time of the process that moves the market, also after its end."""
+        return int(SHARED_TIME.unpack(Path(self.time_file).read_bytes())[0])
 
 
 class Death(NamedTuple):

@@ -92,5 +92,3 @@ class Threads:
         # If this thread is away, an ended one may still be looking for a thread to give the turn to.
         self._turns.yield_turn()
         self._turns.wait(have_all_ended)
-        # A forked child of `multiprocessing` comes here too, but runs none of its parent's `atexit` handlers.
-        self._clock.catch_up_at_exit()
