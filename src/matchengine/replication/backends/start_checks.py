@@ -75,7 +75,8 @@ async def refuse_old_peers(
         status = await _probe(member.address, tls, _OTHER_ADDRESS_S)
         if status is None or status.id != member.id:
             return None
-        is_of_other_cluster = len({status.cluster_id, cluster_id} - {""}) > 1
+        both_have_identity = bool(status.cluster_id and cluster_id)
+        is_of_other_cluster = both_have_identity and status.cluster_id != cluster_id
         return None if is_of_other_cluster else status
 
     asking = [asyncio.create_task(ask(member)) for member in members if member.id != config.id]
