@@ -10,7 +10,7 @@ from nautilus_trader.trading import Strategy
 
 class CuedStrategy(Strategy):
     def on_start(self):
-        (self.instrument,) = self.cache.instruments()
+        (self.instrument,) = (each for each in self.cache.instruments() if each.raw_symbol.value == "BTCUSDT")
         self.market = self.instrument.id
         self.quantity = self.instrument.make_qty("0.01")
         self.trip, self.has_bought, self.resting = 1, False, None

@@ -39,10 +39,10 @@ for history in {histories}:
 """
 #: Runs a Python program under the guard.
 GUARDED = """
-import pathlib, subprocess, sys
+import pathlib, subprocess, sys, tempfile
 from matchengine.bot_testing.bot_start.preparation import prepare_bot
 
-bot = prepare_bot(pathlib.Path(), url="http://127.0.0.1:8080")
+bot = prepare_bot(pathlib.Path(), url="http://127.0.0.1:8080", writable=[pathlib.Path(tempfile.gettempdir())])
 sys.exit(subprocess.call([sys.executable, *sys.argv[1:]], env=bot.environment))
 """
 #: It waits in an event loop, and then without one.

@@ -11,9 +11,10 @@ from typing import Annotated, Final, Literal
 from cyclopts import Parameter
 
 from matchengine.bot_testing.backtest.market import MarketPlan, market_of_candles, market_of_venue_file
-from matchengine.bot_testing.bot_start.fence_rules import parse_allowed_hosts
+from matchengine.bot_testing.bot_start.confinement import BotPlan
+from matchengine.bot_testing.bot_start.fence_rules import parse_allowed
 from matchengine.bot_testing.bot_start.preparation import require_guard
-from matchengine.cli.drill import account_in
+from matchengine.cli.drill import account_in, parse_writable
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.options import Json, whole
@@ -27,10 +28,6 @@ from matchengine.venue.client.arguments import duration_ns
 _FILE_SUFFIXES: Final = (".toml", ".zip", ".csv", ".tsv", ".txt", ".gz", ".json", ".feather", ".parquet", "*")
 _FUNDS: Final = re.compile(r"([A-Z0-9]+)=([0-9]+(?:\.[0-9]+)?)")
 _INTERRUPTED: Final = 130
-_NOTICE: Final = (
-    "the bot still writes its own files and databases, also those on other computers. Always run a copy of "
-    "the bot with its own files and its own database. If this is no copy, press Ctrl-C now."
-)
 
 
 def backtest(
@@ -51,6 +48,7 @@ def backtest(
     every: str = "",
     quick: Annotated[bool, Parameter(negative="")] = False,
     allow: Annotated[tuple[str, ...], Parameter(negative="")] = (),
+    allow_write: Annotated[tuple[Path, ...], Parameter(negative="")] = (),
     output: Path = Path("backtest"),
     json: Json = False,
 ) -> int:
@@ -59,8 +57,8 @@ def backtest(
     Example: `matchengine backtest BTCUSDT-1m-2024-03.zip -- python bot.py`
 
     The bot's Python needs the package time-machine. Binance's hosts lead to a local venue, any API key works, and the
-    market's time moves while all of the bot's threads wait. It still writes its own files and databases, also remote
-    ones, so always run a copy of the bot. Progress and the bot's output go to stderr.
+    market's time moves while all of the bot's threads wait. The bot runs in a copy of the current directory, and
+    reaches no other server. Progress and the bot's output go to stderr.
 
     The exit code is 1 if the bot crashed, and 2 if it cannot run. Ctrl-C ends the run with a report so far and the
     code 130. See docs/guides/real-history.md.
@@ -106,10 +104,14 @@ def backtest(
         Thin all market streams as those of candles are: they skip small moves of the price. A bot that follows tickers,
         books or trades finishes sooner, but may decide differently.
     allow
-        Another host that the bot may reach, such as `api.openai.com`, but none of Binance. Repeat the option for each
-        host. The report then has a doubt, because that host may know later prices.
+        What else the bot may reach: a host such as `api.openai.com`, one port such as `localhost:6379`, or the path of
+        a Unix socket, but nothing of Binance. Of a database, allow only a copy. Repeat the option for each. The report
+        then has a doubt, because that server may know later prices.
+    allow_write
+        A directory or file that the bot may really change, outside its copy. Repeat the option for each.
     output
-        Directory for `report.html`, `fills.csv` and `closed_trades.csv`. Those of the run before get the ending `.old`.
+        Directory for `report.html`, `fills.csv`, `closed_trades.csv`, and the copies in which the bot runs. The reports
+        of the run before get the ending `.old`.
 
     """
     with needs_extra("web"):
@@ -117,9 +119,8 @@ def backtest(
     report_files.set_aside(output)
     files, command = _split(words)
     every_ms = _parse_every(every) if every else 0
-    allowed_hosts = parse_allowed_hosts(allow)
+    bot = BotPlan(command, output, parse_allowed(allow), parse_writable(allow_write), must_be_python=True)
     require_guard(command)
-    complain(_NOTICE)
     chosen_seed = 1 if seed is None else seed
     futures_settings = FuturesSettings(hedge_mode or None, leverage, margin_type)
     is_futures = futures or bool(marks or funding) or futures_settings != NO_SETTINGS
@@ -144,9 +145,8 @@ def backtest(
     if until:
         market = _ending_at(market, until)
     account = account_in(market.file, account)
-    settings = run.BacktestSettings(command, account, chosen_seed, timeout, output, every_ms, allowed_hosts)
+    settings = run.BacktestSettings(bot, account, chosen_seed, timeout, every_ms)
     check_kernel()
-    output.mkdir(parents=True, exist_ok=True)
     complain(_plan(market))
     told, ending = run.run_backtest(market, settings, complain)
     complain(f"wrote {', '.join(map(str, report_files.write(output, told)))}")

@@ -10,7 +10,8 @@ from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.bot_testing.bot_start.preparation import require_guard
+from matchengine.bot_testing.bot_start.confinement import BotPlan
+from matchengine.bot_testing.bot_start.fence_rules import parse_allowed
 from matchengine.bot_testing.drill.schedule import parse_kinds
 from matchengine.bot_testing.drill.verdicts import SUSPECTED_KINDS, DrillVerdict, MistakeKind
 from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind
@@ -48,6 +49,10 @@ def drill(
     recovery: Annotated[int, whole(1, _DAY_S)] = 60,
     grace: Annotated[int, whole(1, _DAY_S)] = 30,
     work_dir: Path | None = None,
+    allow: Annotated[tuple[str, ...], Parameter(negative="")] = (),
+    allow_write: Annotated[tuple[Path, ...], Parameter(negative="")] = (),
+    unconfined: Annotated[bool, Parameter(negative="")] = False,
+    output: Path = Path("drill"),
     json: Json = False,
 ) -> int:
     """Run a market for an unchanged Binance bot, inject the faults of real venues, and report the bot's mistakes.
@@ -55,7 +60,8 @@ def drill(
     Example: `matchengine drill --seed 7 --max-position BTC=0.003 -- python bot.py`
 
     For a Python bot, Binance's hosts lead to this market. Any other bot must read the environment variables
-    MATCHENGINE_URL and MATCHENGINE_WS_URL. Any API key works. Progress and the bot's output go to stderr.
+    MATCHENGINE_URL and MATCHENGINE_WS_URL. Any API key works. The bot runs in a copy of the current directory, and
+    reaches no other server. Progress and the bot's output go to stderr.
 
     The exit code is 0 if the bot passed, and 1 if it made a mistake. It is 4 if the drill found something suspicious,
     the bot never traded, or a fault could not be injected. See docs/guides/drill.md.
@@ -100,6 +106,16 @@ def drill(
     work_dir
         Directory for the nodes' temporary data. It must be on a disk, not in memory (tmpfs). The default is the
         system's temporary directory if that is on a disk, and the current directory otherwise.
+    allow
+        What else the bot may reach: a host such as `api.openai.com`, one port such as `localhost:6379`, or the path of
+        a Unix socket, but nothing of Binance. Of a database, allow only a copy. Repeat the option for each.
+    allow_write
+        A directory or file that the bot may really change, outside its copy. Repeat the option for each.
+    unconfined
+        On a system that cannot confine it, such as macOS or Windows, start a bot that is not Python or uses a compiled
+        client all the same. Take its real keys away first.
+    output
+        Directory for the copies in which the bot runs, with its logs.
 
     """
     with needs_extra("web"):
@@ -122,10 +138,11 @@ def drill(
         stop_within_s=None if stop_within is None else _parse_stop_within(stop_within),
         accepted=_parse_accepted(accept),
     )
+    bot = BotPlan(command, output, parse_allowed(allow), parse_writable(allow_write), may_be_unconfined=unconfined)
     settings = DrillSettings(
         seed=seed or secrets.randbelow(2**31) + 1,
         kinds=parse_kinds(faults.split(",")),
-        command=command,
+        bot=bot if command else None,
         account=account_in(file, account),
         listen=listen,
         intent=intent,
@@ -136,20 +153,17 @@ def drill(
     )
     check_kernel()
     complain(f"drill with seed {settings.seed}")
-    if command:
-        _warn_of_risks(command)
     report = run(run_drill(file, settings, complain))
     print(json_line(report) if json else report.text())
     return _EXITS.get(report.verdict, Exit.DEGRADED)
 
 
-def _warn_of_risks(command: Sequence[str]) -> None:
-    complain("the bot writes its own files and databases as usual; if they hold real positions, stop and use a copy")
-    try:
-        require_guard(command)
-    except ValueError as error:
-        # The drill is for bots in every language.
-        complain(f"warning: this bot must read MATCHENGINE_URL, or it may reach the real Binance: {error}")
+def parse_writable(places: Sequence[Path]) -> list[Path]:
+    """The real paths of ``--allow-write``."""
+    for place in places:
+        if not place.exists():
+            raise ValueError(f"--allow-write {place} does not exist; create it first, or name its directory")
+    return [place.resolve() for place in places]
 
 
 def account_in(file: VenueFile, name: str) -> str:

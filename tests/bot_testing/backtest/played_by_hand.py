@@ -4,7 +4,6 @@ import random
 from contextlib import contextmanager
 from pathlib import Path
 
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.demands import Demands
 from matchengine.bot_testing.backtest.doubts import Circumstances, find_doubts
 from matchengine.bot_testing.backtest.inputs import inputs_of
@@ -12,6 +11,7 @@ from matchengine.bot_testing.backtest.market import market_of_candles
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
 from matchengine.bot_testing.backtest.stepped_venue import SteppedVenue
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.util.times import as_ms, from_ms
 from signed_requests import rest_request
 

@@ -8,9 +8,9 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
 from matchengine.bot_testing.backtest.advice import Evidence, causes, without_fills
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.inside.link import Death
 from matchengine.bot_testing.backtest.results import Conduct
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.bot_testing.embedded.request_log import SentRequest
 
 DEATH = Death("trader", 0, "KeyError", "bot.py:7")

@@ -65,7 +65,7 @@ def run_text(text, **settings):
 
 
 def all_output(run):
-    return "".join([run.stdout, run.stderr, *(each.read_text("utf-8") for each in Path("backtest").iterdir())])
+    return "".join([run.stdout, run.stderr, *(each.read_text("utf-8") for each in Path("backtest").glob("*.*"))])
 
 
 def check_result(run, minutes=MINUTES, payments=0):
@@ -87,7 +87,7 @@ def test_ccxt_with_sleep_and_the_date():
         "09:00",
         "11:00",
     ]
-    assert "its own files" in run.stderr
+    assert "bot-copies/1, a copy of this directory" in run.stderr
     assert "Traceback" not in run.stderr
     assert "the candles have ended" not in run.stderr
 
@@ -233,9 +233,10 @@ print("all dates are", "right")
 {ending}
 """
     assert "all dates are right" in run_text(text, options=FOR_AN_HOUR, exit_code=exit_code).stderr
-    assert {name: Path(name).stat().st_mtime for name in dates} == dates
-    assert Path("copy of older").stat().st_mtime == dates["older"]
-    assert all(Path(name).stat().st_mtime >= began_s for name in ("ledger", "copy of ledger", "stamp"))
+    copy = Path("backtest/bot-copies/1")
+    assert {name: (copy / name).stat().st_mtime for name in dates} == dates
+    assert (copy / "copy of older").stat().st_mtime == dates["older"]
+    assert all((copy / name).stat().st_mtime >= began_s for name in ("ledger", "copy of ledger", "stamp"))
 
 
 def test_the_report_names_the_files_that_the_bot_has_read_and_changed():
@@ -250,7 +251,7 @@ open("log", "a").write("line")
 os.remove("removed")
 open("old/new", "w").close()
 shutil.rmtree("old")
-tempfile.NamedTemporaryFile().close()
+tempfile.NamedTemporaryFile(delete=False).close()
 database = sqlite3.connect("file:database?mode=rwc", uri=True, isolation_level=None)
 database.execute("pragma journal_mode = wal")
 database.execute("create table if not exists runs (at)")
@@ -266,60 +267,24 @@ finally:
     assert first["changed_files"] == ["database", "log", "old/backup", "removed", "state"]
     assert first["read_files"] == ["settings", "state"]
     assert [(each["kind"], each["count"]) for each in first["doubts"]] == [("state", 1)]
-    assert "removed, state; the next run begins from them" in Path("backtest/report.html").read_text("utf-8")
-    assert "4 kept in backtest/originals-1<" in Path("backtest/report.html").read_text("utf-8")
+    assert "removed, state; the bot ran in" in Path("backtest/report.html").read_text("utf-8")
 
-    Path("old").mkdir()
-    Path("removed").symlink_to("settings")
-    run = run_text(text, options=FOR_AN_HOUR)
-    second = json.loads(run.stdout)
-    [doubt] = second["doubts"]
-    assert doubt["text"].endswith("2 files from before the run: database, state.")
-    kept = {name: Path(copy).read_text() for name, copy in first["originals"].items()}
-    assert kept == dict.fromkeys(("log", "old/backup", "removed", "state"), "1")
-    assert Path(second["originals"]["log"]).read_text() == "1line"
-    assert second["lost_originals"] == {"removed": "it was a link to settings"}
-    page = Path("backtest/report.html").read_text("utf-8")
-    assert "backtest/originals-2; lower numbers" in page
-    assert all("The original of removed could not be kept" in each for each in (page, run.stderr))
-    assert "Always run a copy" in run.stderr
+    second = json.loads(run_text(text, options=FOR_AN_HOUR).stdout)
+    assert second["changed_files"] == first["changed_files"]
+    assert [Path(each["bot_directory"], "log").read_text() for each in (first, second)] == ["1line"] * 2
+    assert {Path(name).read_text() for name in ("state", "log", "removed", "old/backup")} == {"1"}
 
 
-def test_a_run_without_a_report_tells_where_the_originals_are(bots_python):
-    Path("state").write_text("real")
-    Path("bot.py").write_text("""
-import socket, subprocess, sys
-subprocess.run([sys.executable, "-c", "open('state', 'w')"], check=True)
-try:
-    socket.create_connection(("exchange.invalid", 443))
-except OSError:
-    pass
-""")
-    run = backtest(bots_python, "bot.py", options=FOR_AN_HOUR, exit_code=2)
-    assert "the bot changed are in backtest/originals-1" in run.stderr
-    assert [each.read_text() for each in Path("backtest/originals-1").rglob("state")] == ["real"]
-
-
-#: The bot stays busy, so that the market cannot reach its end first.
-CTRL_C = "os.kill(os.getppid(), 2)\nwhile time.process_time() < 30: pass"
-
-
-@pytest.mark.parametrize(("ending", "exit_code"), [("pass", 0), ("os._exit(9)", 1), (CTRL_C, 130)])
-def test_a_bot_that_removes_the_reports_directory_gets_its_report_and_all_originals(bots_python, ending, exit_code):
-    earlier = Path("backtest/originals-1/state")
-    earlier.parent.mkdir(parents=True)
-    earlier.write_text("oldest")
-    Path("state").write_text("real")
-    Path("bot.py").write_text(f"{PRELUDE}import shutil; buy(); open('state', 'w'); shutil.rmtree('backtest'); {ending}")
-    report = json.loads(backtest(bots_python, "bot.py", options=FOR_AN_HOUR, exit_code=exit_code).stdout)
-    assert earlier.read_text() == "oldest"
-    assert Path(report["originals"]["state"]).read_text() == "real"
-    assert "1 kept in backtest/originals-2" in Path("backtest/report.html").read_text("utf-8")
-
-
-def test_the_report_is_written_if_its_directory_is_gone():
-    run_text("import shutil; buy(); shutil.rmtree('backtest')", options=FOR_AN_HOUR)
-    assert sorted(os.listdir("backtest")) == ["closed_trades.csv", "fills.csv", "report.html"]
+def test_a_write_outside_the_copy_is_blocked_and_named(bots_python):
+    state = Path("state").absolute()
+    state.write_text("real")
+    Path("bot.py").write_text(f"{PRELUDE}send('https://api.binance.com/api/v3/time'); open({str(state)!r}, 'w')")
+    run = backtest(bots_python, "bot.py", options=FOR_AN_HOUR, exit_code=1)
+    assert state.read_text() == "real"
+    assert f"--allow-write with {state}" in run.stderr
+    assert json.loads(run.stdout)["blocked_writes"] == [str(state)]
+    backtest(bots_python, "bot.py", options=(*FOR_AN_HOUR, "--allow-write=state"))
+    assert not state.read_text()
 
 
 def test_python_binances_manager_of_threads_gets_every_candle():
@@ -376,7 +341,7 @@ connection.send(b"q")
 assert connection.recv(1) == asyncio.run(query()) == b"r"
 assert time.time() == began
 """
-    run_text(text, launcher=(sys.executable, "-c", database))
+    run_text(text, options=(CANDLES, "--allow=localhost:5432"), launcher=(sys.executable, "-c", database))
 
 
 def test_a_bot_that_computes_is_shown_and_may_finish():
@@ -447,7 +412,7 @@ def test_a_launcher_may_watch_one_trader(text):
 def test_a_refused_run_leaves_no_report_that_looks_like_its_own():
     run_text("buy()")
     run_text("buy()", options=(CANDLES, "--past=9d"), exit_code=2)
-    assert {each.suffix for each in Path("backtest").iterdir()} == {".old"}
+    assert {each.suffix for each in Path("backtest").glob("*.*")} == {".old"}
 
 
 def test_numpy_and_the_dates_of_files_follow_the_seed_and_the_market():

@@ -8,12 +8,12 @@ from decimal import Decimal
 import pytest
 from msgspec.structs import replace
 
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.inputs import Inputs
 from matchengine.bot_testing.backtest.report import Report, as_text
 from matchengine.bot_testing.backtest.report_data import as_json, fills_csv
 from matchengine.bot_testing.backtest.report_page import as_html
 from matchengine.bot_testing.backtest.results import Conduct, collect
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.bot_testing.embedded import request_log
 from matchengine.testing import Venue
 from signed_requests import rest_request

@@ -1,4 +1,4 @@
-"""Nothing of a backtest's bot arrives at another computer, unless it is a database or the owner has allowed it.
+"""Nothing of a backtest's bot arrives at another server, unless the owner has allowed it.
 
 Each backtest runs without privileges, in a namespace where the mocks of bot_start/at_mocks.py play all other computers.
 """
@@ -89,12 +89,13 @@ def doubts_of(run):
 def test_a_compiled_client_reaches_neither_binance_nor_a_proxy(backtest, library, monkeypatch):
     require_packages(library)
     monkeypatch.setenv("https_proxy", "http://192.0.2.1:5432")
-    run = backtest(f"""
+    text = f"""
 with_{library}("https://api.binance.com/api/v3/order")
 with_{library}("https://fapi.binance.com/fapi/v1/order")
 with_{library}("https://api.binance.com/api/v3/order", "http://127.0.0.1:8080")
 with_{library}("https://api.binance.com/api/v3/order", "socks4a://127.0.0.1:8080")
-""")
+"""
+    run = backtest(text, "--allow=localhost:8080")
     assert run.received == [["127.0.0.1", ""]] * 2
     assert (run.exit_code, run.report) == (2, {})
     for blocked in ("192.0.2.1:443", "fapi.binance.com from compiled code", "api.binance.com through a proxy"):
@@ -110,14 +111,20 @@ def test_a_program_that_compiled_code_starts_is_fenced_and_named(backtest):
     assert "no fence" not in run.stderr
 
 
-def test_a_compiled_driver_reaches_its_databases(backtest):
-    run = backtest("""
+def test_a_compiled_driver_reaches_only_an_allowed_database(backtest):
+    text = """
 from psycopg import pq
-pq.PGconn.connect(b"host=chat.test user=owner sslmode=disable gssencmode=disable")
+pq.PGconn.connect(b"host=model.test port=80 user=owner sslmode=disable gssencmode=disable")
 pq.PGconn.connect(b"host=127.0.0.1 port=8080 user=owner sslmode=disable gssencmode=disable")
-""")
-    assert [host for host, data in run.received if "owner" in data] == ["192.0.2.1", "127.0.0.1"]
-    assert run.report["other_connections"] == ["192.0.2.1:5432 (PostgreSQL)", "127.0.0.1:8080"]
+"""
+    run = backtest(text)
+    assert run.received == []
+    assert run.report["blocked"] == ["192.0.2.2:80", "localhost:8080"]
+    assert "--allow localhost:8080 would open it. If that is a database, allow only a copy" in run.stderr
+
+    run = backtest(text, "--allow=model.test:80", "--allow=localhost:8080")
+    assert [host for host, data in run.received if "owner" in data] == ["192.0.2.2", "127.0.0.1"]
+    assert run.report["other_connections"] == ["model.test:80", "localhost:8080"]
     assert run.report["blocked"] == []
 
 
@@ -170,7 +177,7 @@ asyncio.run(ask())
 
 def test_without_a_fence_the_start_and_the_report_say_so(backtest, tmp_path):
     run = backtest("", launcher=(sys.executable, "-c", WITHOUT_FENCE))
-    assert run.stderr.count("there is no fence here (the kernel refuses a seccomp filter") == 1
+    assert run.stderr.count("there is no fence (the kernel refuses a seccomp filter") == 1
     assert (run.exit_code, run.report["fenced"], run.report["other_connections"]) == (0, False, None)
     assert "compiled code was not watched" in (tmp_path / "backtest/report.html").read_text("utf-8")
 

@@ -7,8 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from matchengine.bot_testing.backtest.messages import text_of_mail
+from matchengine.bot_testing.bot_start.inside.allowed_hosts import AllowedHosts
 from matchengine.bot_testing.bot_start.inside.mail import redirect_mail
+from matchengine.bot_testing.bot_start.inside.settings import BotSettings
+from matchengine.bot_testing.bot_start.message_server import text_of_mail
 
 
 def with_attachment():
@@ -40,6 +42,6 @@ def test_the_text_is_the_subject_and_the_body(data, text):
 def test_only_an_allowed_server_gets_a_connection(monkeypatch, host, is_real):
     connect = Mock(return_value=(220, b""))
     monkeypatch.setattr(smtplib, "SMTP", type("SMTP", (smtplib.SMTP,), {"connect": connect}))
-    redirect_mail(0, {"open.test"})
+    redirect_mail(0, AllowedHosts(BotSettings("", 0, allowed=["open.test", "localhost:6379"])))
     smtplib.SMTP(host, local_hostname="bot")
     assert connect.called == is_real

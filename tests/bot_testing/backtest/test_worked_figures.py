@@ -11,7 +11,6 @@ import pytest
 from msgspec.structs import replace
 
 from matchengine.bot_testing.backtest.account_history import Change, MarketTerms, contract_changes, wallet_changes
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.demands import Demands
 from matchengine.bot_testing.backtest.doubts import Circumstances, find_doubts
 from matchengine.bot_testing.backtest.exits import Exit, find_races
@@ -21,6 +20,7 @@ from matchengine.bot_testing.backtest.price_history import PriceHistory
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.report_data import as_json, closed_trades_csv
 from matchengine.bot_testing.backtest.results import Conduct, RunRecord, results_of
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.bot_testing.embedded.records import Fill, FuturesFill
 from matchengine.up.flows.candle_file import CandleFile, FileCandle
 from matchengine.up.flows.candle_flow import PlayedCandles

@@ -27,6 +27,11 @@ async def send_in_loop(address, data=b"hello"):
     writer.close()
 
 
+def connect_to_own_server():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        socket.create_connection(server.getsockname()).close()
+
+
 async def resolve():
     import aiodns
 
@@ -51,7 +56,10 @@ def is_blocked(way):
 
 
 WAYS = {
-    "local database": lambda: send(("localhost", 8080)),
+    "venue": lambda: send(("localhost", 8080)),
+    "own server": connect_to_own_server,
+    "local database": lambda: send(("localhost", 6379)),
+    "unix socket": lambda: socket.socket(socket.AF_UNIX).connect("\0database"),
     "socket": lambda: send((HOST, 80)),
     "datagram": lambda: socket.socket(type=socket.SOCK_DGRAM).sendto(b"hello", (HOST, 53)),
     "lookup": lambda: socket.gethostbyname(HOST),

@@ -3,8 +3,10 @@
 import hmac
 import json
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -28,13 +30,13 @@ print("has funds:", exchange.fetch_balance()["USDT"]["free"] > 0)
 own = {"X-MBX-APIKEY": "own"}
 address = f"https://api.binance.com/api/v3/account?timestamp={exchange.milliseconds()}&signature=0"
 print("by hand:", requests.get(address, headers=own).status_code, flush=True)
-socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443 HTTP/1.1\\r\\n\\r\\n")
+socket.create_connection(("127.0.0.1", 8080))
 """
 OLD_DRILLED_BOT = """
 import requests, socket, sys, time
 address = f"https://api.binance.com/api/v3/account?timestamp={time.time() * 1000:.0f}&signature=0"
 print(sys.version_info[:2], "gets", requests.get(address, headers={"X-MBX-APIKEY": "own"}).status_code, flush=True)
-socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443 HTTP/1.1\\r\\n\\r\\n")
+socket.create_connection(("127.0.0.1", 8080))
 """
 
 
@@ -42,13 +44,16 @@ socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443
 def run_bot(tmp_path, namespaces):
     """Returns the bot's output, what the mocks have received, and what the guard has blocked."""
 
+    notes = Path(tempfile.mkdtemp())  # a longer path would not fit a Unix socket
+
     def run(*arguments, python=sys.executable, **options):
-        bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", **options)
+        bot = prepare_bot(notes, url="http://127.0.0.1:8080", temporary=notes, **options)
         job = json.dumps([[python, *map(str, arguments)], bot.environment])
         command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
         return *json.loads(subprocess.check_output(command, input=job, cwd=tmp_path, text=True)), bot.blocked()
 
-    return run
+    yield run
+    shutil.rmtree(notes)
 
 
 def open_ways(output):
@@ -59,15 +64,14 @@ def open_ways(output):
 @pytest.mark.parametrize("host", ["chat.test", "192.0.2.1"])
 def test_nothing_leaves_the_computer(run_bot, host):
     output, received, blocked = run_bot(HERE / "connecting_bot.py", host)
-    assert open_ways(output) == ["local database"]
+    assert open_ways(output) == ["venue", "own server"]
     assert [each for each in received if each != ["127.0.0.1", ""]] == [["127.0.0.1", "hello"]]
-    assert {f"{host}:80", f"{host} through a proxy", "the shell command exit"} <= set(blocked)
+    assert {f"{host}:80", f"{host} through a proxy", "localhost:6379", "the shell command exit"} <= set(blocked)
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("only_binance", [False, True])
-def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
-    output, received, blocked = run_bot(HERE / "connecting_bot.py", "api.binance.com", only_binance=only_binance)
+def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot):
+    output, received, blocked = run_bot(HERE / "connecting_bot.py", "api.binance.com")
     assert {"socket", "lookup", "asyncio", "child"} <= set(open_ways(output))
     assert {data for host, data in received if host == "127.0.0.1"} == {"", "hello"}
     assert [data for host, data in received if host != "127.0.0.1"] == []
@@ -75,12 +79,11 @@ def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("only_binance", [False, True], ids=["backtest", "drill"])
 @pytest.mark.parametrize("method", START_METHODS)
 @pytest.mark.parametrize("version", VERSIONS)
-def test_each_kind_of_worker_is_redirected_and_guarded(run_bot, version, method, only_binance):
+def test_each_kind_of_worker_is_redirected_and_guarded(run_bot, version, method):
     python = require_python(version)
-    output, received, blocked = run_bot(HERE / "bot_with_workers.py", method, python=python, only_binance=only_binance)
+    output, received, blocked = run_bot(HERE / "bot_with_workers.py", method, python=python)
     assert output.splitlines() == ["{} blocked"] * 3
     assert [(host, data.split()[1]) for host, data in received if data] == [("127.0.0.1", "/api/v3/ping")] * 3
     assert blocked == ["api.binance.com through a proxy"]
@@ -88,14 +91,14 @@ def test_each_kind_of_worker_is_redirected_and_guarded(run_bot, version, method,
 
 @pytest.mark.ci
 def test_a_second_interpreter_is_redirected_and_guarded_in_a_drill(run_bot):
-    output, received, blocked = run_bot(HERE / "bot_with_workers.py", "interpreter", only_binance=True)
+    output, received, blocked = run_bot(HERE / "bot_with_workers.py", "interpreter")
     assert output == "{} blocked\n"
     assert [(host, data.split()[1]) for host, data in received if data] == [("127.0.0.1", "/api/v3/ping")]
     assert blocked == ["api.binance.com through a proxy"]
 
 
 @pytest.mark.ci
-def test_a_bot_that_knows_binances_address_sends_it_nothing_in_a_drill(run_bot):
+def test_a_bot_that_knows_binances_address_sends_it_nothing(run_bot):
     program = """
 import contextlib, socket
 socks = b"\\5\\1\\0\\1" + socket.inet_aton(socket.gethostbyname("api.binance.com")) + b"\\1\\xbb"
@@ -103,17 +106,9 @@ for data in (socks, b"GET /api/v3/account HTTP/1.1\\r\\nX-MBX-APIKEY: own\\r\\nH
     with contextlib.suppress(PermissionError), socket.create_connection(("192.0.2.1", 80)) as connection:
         connection.sendall(data)
 """
-    _, received, blocked = run_bot("-c", program, only_binance=True)
+    _, received, blocked = run_bot("-c", program, allowed=["192.0.2.1"])
     assert not any(data for _, data in received)
     assert blocked == ["binance.com through a proxy", "api.binance.com at an address of the bot's own"]
-
-
-@pytest.mark.ci
-def test_the_guard_of_a_drill_blocks_no_other_host(run_bot):
-    output, received, blocked = run_bot(HERE / "connecting_bot.py", "chat.test", only_binance=True)
-    assert [way for way, is_blocked in json.loads(output).items() if is_blocked] == ["isolated child"]
-    assert ["192.0.2.1", "hello"] in received
-    assert blocked == [f"the unguarded program {Path(sys.executable).name}"]
 
 
 @pytest.mark.ci
@@ -140,7 +135,7 @@ def progress_of_drill(directory: Path, python: str, program: str) -> str:
 def test_the_drill_starts_a_bot_in_the_oldest_python(tmp_path, namespaces):
     progress = progress_of_drill(tmp_path, require_python(OLDEST), OLD_DRILLED_BOT)
     assert "(3, 9) gets 200" in progress, progress
-    assert "the guard blocked api.binance.com through a proxy" in progress
+    assert "blocked a connection to localhost:8080; --allow localhost:8080" in progress
 
 
 @pytest.mark.ci
@@ -149,7 +144,7 @@ def test_the_drill_starts_a_bot_that_reads_no_variable(tmp_path, namespaces):
     progress = progress_of_drill(tmp_path, sys.executable, DRILLED_BOT)
     assert "has funds: True" in progress, progress
     assert "by hand: 200" in progress
-    assert "the guard blocked api.binance.com through a proxy" in progress
+    assert "blocked a connection to localhost:8080; --allow localhost:8080" in progress
 
 
 @pytest.mark.ci
@@ -162,7 +157,7 @@ def test_the_bots_own_sitecustomize_runs_too(run_bot, tmp_path, monkeypatch):
 @pytest.mark.ci
 def test_a_bot_whose_setup_fails_does_not_run(run_bot, tmp_path, capfd):
     with pytest.raises(subprocess.CalledProcessError):
-        run_bot("-c", "open('ran', 'w')", module=tmp_path / "missing.py")
+        run_bot("-c", "open('ran', 'w')", writable=[tmp_path], module=tmp_path / "missing.py")
     assert "missing.py" in capfd.readouterr().err
     assert not (tmp_path / "ran").exists()
 
@@ -199,3 +194,17 @@ def test_a_wrapper_that_drops_the_guard_is_refused(tmp_path):
     wrapper.chmod(0o755)
     with pytest.raises(ValueError, match="does not load the guard"):
         require_guard([str(wrapper)])
+
+
+@pytest.mark.ci
+def test_a_drilled_bots_messages_are_not_sent_and_its_log_is_in_the_copy(tmp_path, namespaces):
+    program = """
+import time, urllib.request
+assert b"message_id" in urllib.request.urlopen("https://api.telegram.org/bot1:token/sendMessage?text=up").read()
+began = time.monotonic()
+urllib.request.urlopen("https://api.telegram.org/bot1:token/getUpdates?timeout=1").read()
+open("log", "w").write(str(time.monotonic() - began >= 1))
+"""
+    assert "the bot's messages for Telegram are not sent" in progress_of_drill(tmp_path, sys.executable, program)
+    assert [str(each.relative_to(tmp_path)) for each in tmp_path.rglob("log")] == ["drill/bot-copies/1/log"]
+    assert (tmp_path / "drill/bot-copies/1/log").read_text() == "True"

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from matchengine.bot_testing.bot_start.fence import fenced_thread
-from matchengine.bot_testing.bot_start.fence_rules import FenceRules, parse_allowed_hosts
+from matchengine.bot_testing.bot_start.fence_rules import FenceRules, parse_allowed
 from matchengine.bot_testing.bot_start.preparation import prepare_bot
+from matchengine.bot_testing.bot_start.refusals import blocked_text
 from matchengine.util.system.seccomp import SocketCall, SocketFilter
 
 NAMES = {"api.binance.com": "192.0.2.1", "alias.test": "192.0.2.1", "model.test": "192.0.2.2", "192.0.2.1": "192.0.2.1"}
@@ -77,6 +78,19 @@ def test_the_fence_decides_a_call(child, address, line, data):
     assert child.calls[-1] == SocketCall(address, data)
 
 
+def test_the_fence_knows_a_connect_that_sends_nothing(child, address):
+    assert child.run(f"datagrams.connect({address})") == "EACCES"
+    assert child.calls[-1] == SocketCall(address, b"", connects_datagrams=True)
+
+
+def test_the_fence_sees_where_a_unix_socket_really_is(child, tmp_path):
+    (tmp_path / "link").symlink_to(tmp_path / "database")
+    child.run(f"__import__('os').chdir({str(tmp_path)!r})")
+    for name in ("link", "\0abstract"):
+        assert child.run(f"socket.socket(socket.AF_UNIX).connect({name!r})") == "EACCES"
+    assert [call.address for call in child.calls[-2:]] == [str(tmp_path / "database"), "@abstract"]
+
+
 def test_a_bot_that_outlives_the_fence_cannot_connect(child, address):
     child.fence.close()
     assert child.run(f"socket.socket().connect({address})") == "ENOSYS"
@@ -109,37 +123,69 @@ def bot(tmp_path, monkeypatch):
         return [(socket.AF_INET, 0, 0, "", (NAMES[host], 0))]
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    monkeypatch.setenv("ALL_PROXY", "socks5://localhost:4711")
-    return prepare_bot(tmp_path, url="http://127.0.0.1:8080", allowed_hosts=["model.test"])
+    allowed = parse_allowed(["model.test", "localhost:6380", "192.0.2.9:5432", "@allowed"])
+    return prepare_bot(tmp_path, url="http://127.0.0.1:8080", allowed=allowed)
+
+
+def rules_of(bot):
+    return FenceRules(bot, lambda: {4711, "@own"})
 
 
 @pytest.mark.parametrize(
     ("destination", "passed", "blocked"),
     [
         (("127.0.0.1", 8080), [], []),
-        (("::1", 54321), ["[::1]:54321"], []),
-        (("192.0.2.1", 3306), ["192.0.2.1:3306 (MySQL)"], []),
+        (("127.0.0.1", 4711), [], []),
+        ("@own", [], []),
+        ("/no/such/service", [], []),
+        (("::1", 6380), ["localhost:6380"], []),
+        (("192.0.2.9", 5432), ["192.0.2.9:5432"], []),
         (("192.0.2.2", 443), ["model.test:443"], []),
-        (("192.0.2.1", 443), [], ["192.0.2.1:443"]),
-        (("192.0.2.1", 9000), [], ["192.0.2.1:9000"]),
+        ("@allowed", ["@allowed"], []),
+        (("::1", 54321), [], ["localhost:54321"]),
+        (("127.0.0.1", 6379), [], ["localhost:6379"]),
+        (("127.66.0.1", 443), [], ["binance.com:443"]),
+        (("192.0.2.9", 4711), [], ["192.0.2.9:4711"]),
+        (("192.0.2.1", 3306), [], ["192.0.2.1:3306"]),
+        (("192.0.2.1", 8080), [], ["192.0.2.1:8080"]),
         (("2001:db8::1", 53), [], ["[2001:db8::1]:53"]),
-        (("127.0.0.1", 7890), [], ["the proxy at 127.0.0.1:7890"]),
-        (("127.0.0.1", 4711), [], ["the proxy at 127.0.0.1:4711"]),
+        ("@other", [], ["@other"]),
+        (__file__, [], [__file__]),
     ],
 )
 def test_a_connection_is_decided_and_named(bot, destination, passed, blocked):
-    rules = FenceRules(bot, [8080])
+    rules = rules_of(bot)
     assert rules.may_pass(SocketCall(destination, b"")) == (not blocked)
     assert ([*rules.passed], [*rules.blocked]) == (passed, blocked)
 
 
+@pytest.mark.parametrize(
+    "call", [SocketCall(("127.0.0.1", 6379), b"", connects_datagrams=True), SocketCall("/run/nscd/socket", b"")]
+)
+def test_what_the_c_library_only_tries_is_refused_without_a_word(bot, call):
+    rules = rules_of(bot)
+    assert not rules.may_pass(call)
+    assert not rules.blocked
+
+
+@pytest.mark.parametrize("target", ["localhost:6379", "[2001:db8::1]:53", "chat.test", "chat.test:80", "@a", "/run/db"])
+def test_a_blocked_connection_names_the_option_that_opens_it(bot, target):
+    assert f"--allow {target} would open it. If that is a database" in blocked_text(target).replace("'", "")
+    assert parse_allowed([target]) == [target]
+
+
+@pytest.mark.parametrize("target", ["13.32.1.1:443", "binance.com:443", "api.binance.com from compiled code"])
+def test_no_option_is_offered_for_what_may_be_binance(target):
+    assert f"--allow {target}" not in blocked_text(target)
+
+
 def test_an_allowed_host_is_open_where_the_bot_has_found_it(bot):
     Path(bot.settings.addresses_file).write_text("192.0.2.3 model.test\n")
-    assert FenceRules(bot, []).may_pass(SocketCall(("192.0.2.3", 443), b""))
+    assert rules_of(bot).may_pass(SocketCall(("192.0.2.3", 443), b""))
 
 
 def test_a_call_that_cannot_be_read_is_blocked(bot):
-    assert not FenceRules(bot, []).may_pass(None)
+    assert not rules_of(bot).may_pass(None)
 
 
 def tls_hello(host):
@@ -156,20 +202,20 @@ def dns_query(host):
 
 @pytest.mark.parametrize("message", [tls_hello, dns_query])
 def test_binances_name_passes_on_no_connection(bot, message):
-    rules = FenceRules(bot, [])
+    rules = rules_of(bot)
     assert rules.may_pass(SocketCall(None, message("model.test")))
     assert not rules.may_pass(SocketCall(None, message("ws-api.binance.com")))
     assert [*rules.blocked] == ["ws-api.binance.com from compiled code"]
 
 
-@pytest.mark.parametrize("host", ["API.Binance.com.", "testnet.binance.vision", "alias.test", "192.0.2.1"])
+@pytest.mark.parametrize("host", ["API.Binance.com.", "testnet.binance.vision", "alias.test:443", "192.0.2.1"])
 def test_binance_cannot_be_allowed(bot, host):
-    with pytest.raises(ValueError, match="which a backtest never opens"):
-        parse_allowed_hosts([host])
+    with pytest.raises(ValueError, match="which is never opened"):
+        parse_allowed([host])
 
 
-@pytest.mark.parametrize("text", ["https://model.test", "model.test:443", "*", "", "a b"])
-def test_only_a_host_can_be_allowed(bot, text):
-    assert parse_allowed_hosts(["Model.test.", "model.test"]) == ["model.test"]
+@pytest.mark.parametrize("text", ["https://model.test", "model.test:0", "model.test:65536", "*", "", "a b"])
+def test_only_a_destination_can_be_allowed(bot, text):
+    assert parse_allowed(["Model.test.", "model.test"]) == ["model.test"]
     with pytest.raises(ValueError, match="is not a host"):
-        parse_allowed_hosts([text])
+        parse_allowed([text])

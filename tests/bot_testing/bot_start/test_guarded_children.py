@@ -18,7 +18,7 @@ def spawn(words):
 
 @pytest.fixture(params=[False, True], ids=["backtest", "drill"])
 def bot(request, tmp_path):
-    return prepare_bot(tmp_path, url="http://127.0.0.1:8080", only_binance=request.param)
+    return prepare_bot(tmp_path, url="http://127.0.0.1:8080", may_run_other_code=request.param)
 
 
 def run(bot, text, directory=None):
@@ -113,10 +113,10 @@ def test_a_socket_of_gevent_sends_nothing_to_a_proxy(bot):
     assert bot.blocked() == ["binance.com through a proxy"]
 
 
-def test_a_drill_warns_of_what_it_cannot_guard_and_continues(tmp_path):
+@pytest.mark.parametrize("is_confined", [False, True])
+def test_other_code_runs_only_where_it_is_confined(tmp_path, is_confined):
     (tmp_path / "nautilus_trader.py").touch()
-    bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", only_binance=True)
-    client, shell, end = run(bot, "import nautilus_trader; os.system('echo end >&2')", tmp_path).stderr.splitlines()
-    assert "NautilusTrader connects in compiled code" in client
-    assert "the shell command echo, which can reach the real Binance" in shell
-    assert end == "end"
+    bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", may_run_other_code=is_confined)
+    ended = run(bot, "os.system('echo shell'); import nautilus_trader; print('client')", tmp_path)
+    assert ended.stdout.split() == (["shell", "client"] if is_confined else [])
+    assert ("Take its real keys away" in bot.refusal()) is not is_confined

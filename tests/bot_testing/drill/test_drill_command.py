@@ -4,16 +4,18 @@ import asyncio
 import json
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
+from contextlib import ExitStack
 
 import pytest
 from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import ROOT, run_by
 
-from matchengine.bot_testing.drill.run import _with_command
+from matchengine.bot_testing.bot_start.confinement import BotPlan, Confinement
+from matchengine.bot_testing.drill.run import _with_bot
 from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind
 from matchengine.cli.main import main
 from missing import require_packages
@@ -32,6 +34,7 @@ ETHBTC.flow = false
 @pytest.mark.ci
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     require_packages("ccxt", "websockets")
+    shutil.copytree(ROOT / "examples", tmp_path / "examples")
 
     def drill(block, nodes, recovery_s):
         file = tmp_path / f"{nodes}.toml"
@@ -39,7 +42,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
         patient = f"{file} --faults {FAULTS} --grace 300 --recovery {recovery_s} -- {sys.executable} "
         words = shlex.split(block.changed({"-- python ": patient}).text)
         command = [sys.executable, "-m", "matchengine.cli.main", *words[1:]]
-        return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
+        return subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
     with ThreadPoolExecutor() as pool:
         careless, careful = pool.map(drill, run_by(__file__, "docs/guides/drill.md"), (1, 3), (5, 120))
@@ -76,6 +79,8 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
         ("--accept never-checked", "--accept 'never-checked' is not one of sent-twice, stream-lost"),
         ("--account admin", "--account 'admin' is not an account with a key"),
         ("--listen 0.0.0.0:8080", "--listen 0.0.0.0:8080 is not on the loopback interface"),
+        ("--allow https://model.test", "--allow 'https://model.test' is not a host"),
+        ("--allow-write nowhere", "--allow-write nowhere does not exist"),
         ("-- no-such-bot --help", "COMMAND 'no-such-bot' is not an executable"),
     ],
 )
@@ -89,7 +94,7 @@ def test_a_mistake_in_the_command_is_named_before_anything_starts(capsys, line, 
     ("handler", "grace_s", "exit_code"),
     [("signal.SIG_DFL", 300, -2), ("lambda *_: sys.exit(3)", 300, 3), ("signal.SIG_IGN", 0.1, None)],
 )
-async def test_the_judge_learns_how_the_bot_has_ended(tmp_path, handler, grace_s, exit_code):
+async def test_the_judge_learns_how_the_bot_has_ended(tmp_path, monkeypatch, handler, grace_s, exit_code):
     program = (
         f"import signal, sys, time; signal.signal(signal.SIGINT, {handler}); open(sys.argv[1], 'w'); time.sleep(600)"
     )
@@ -100,6 +105,10 @@ async def test_the_judge_learns_how_the_bot_has_ended(tmp_path, handler, grace_s
         while not is_ready.exists():  # noqa: ASYNC110 - another process makes it
             await asyncio.sleep(0.01)
 
-    settings = SimpleNamespace(command=[sys.executable, "-c", program, is_ready], grace_s=grace_s)
-    ending = await _with_command(settings, {}, until_ready, print)
+    monkeypatch.chdir(tmp_path)
+    plan = BotPlan([sys.executable, "-c", program, str(is_ready)], tmp_path, writable=[tmp_path])
+    with ExitStack() as stack:
+        confinement = Confinement(plan, stack, print)
+        confinement.lead_to("http://127.0.0.1:8080", 0)
+        ending = await _with_bot(confinement, {}, grace_s, until_ready, print)
     assert (ending.was_asked, ending.exit_code) == (True, exit_code)

@@ -43,7 +43,7 @@ def test_a_bot_from_a_report_gets_its_verdict(name, mistake, expectations, tmp_p
     drill = [sys.executable, "-m", "matchengine.cli.main", "drill", file, "--seed", "7", "--json"]
     bot = [sys.executable, Path(__file__).with_name("bots") / f"{name}.py"]
     command = [*drill, *expectations.split(), *DUST, "--", *bot]
-    done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True, check=False)
     report = json.loads(done.stdout)
     found = [(each["kind"], each["fault"]) for each in report["mistakes"]]
     story = f"{found}\n{done.stderr}"

@@ -81,6 +81,8 @@ def _missing_input(evidence: Evidence) -> Iterator[str]:
     connections = evidence.conduct.connections
     if connections.blocked:
         yield f"it was kept from {_listed(connections.blocked)}; if it needs a host, open that with --allow HOST"
+    if connections.blocked_writes:
+        yield f"it could not write to {_listed(connections.blocked_writes)}; if it needs a place, use --allow-write"
     if connections.missed_programs:
         yield f"it could not start {_listed(connections.missed_programs)}; if it needs that, do the work in Python"
     if connections.listening:

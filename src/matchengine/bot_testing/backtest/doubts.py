@@ -109,7 +109,7 @@ def doubts_about_files(files: BotFiles) -> Iterator[Doubt]:
     """The doubt about state that the bot has taken over from before the run."""
     if state := sorted({*files.read} & {*files.changed}):
         text = f"The bot read and changed {_counted(len(state), 'file')} from before the run: {_listed(state)}."
-        yield Doubt("state", len(state), text, "To repeat a run, restore or remove the bot's state first.")
+        yield Doubt("state", len(state), text, "If that is the state of real trading, start in a directory without it.")
 
 
 class _Run:

@@ -7,12 +7,12 @@ from typing import Final, NamedTuple
 
 import rich.table
 
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.doubts import Doubt
 from matchengine.bot_testing.backtest.figures import Point
 from matchengine.bot_testing.backtest.inputs import Inputs, MarketInputs
 from matchengine.bot_testing.backtest.results import Results
 from matchengine.bot_testing.backtest.trades import Trade
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, short
 from matchengine.util.printable import printable
 from matchengine.util.table_lines import table_lines
@@ -164,9 +164,9 @@ def figures(results: Results) -> dict[str, str]:
     if results.files.read:
         rows["Files read"] = _bots_files(results.files.read)
     if results.files.changed:
-        rows["Files changed"] = f"{_bots_files(results.files.changed)}; the next run begins from them"
-    if results.originals.kept:
-        rows["Originals"] = f"{len(results.originals.kept):,} kept in {results.originals.place()}"
+        rows["Files changed"] = f"{_bots_files(results.files.changed)}; the bot ran in {results.files.directory}"
+    if results.connections.blocked_writes:
+        rows["Blocked writes"] = _bots_files(results.connections.blocked_writes)
     if results.unvalued:
         amounts = ", ".join(f"{short(amount)} {asset}" for asset, amount in results.unvalued.items())
         rows["Not counted"] = f"{amounts}, for which no market has a price in {results.currency}"
@@ -203,7 +203,6 @@ def warnings(results: Results) -> list[str]:
     ]
     if len(results.deaths) > _MAX_DEATHS:
         lines.append(f"{len(results.deaths) - _MAX_DEATHS:,} more threads died.")
-    lines += results.originals.losses()
     subject = "About the bot" if results.fills else "The bot has no fills"
     return lines + [f"{subject}: {each}." for each in results.advice]
 

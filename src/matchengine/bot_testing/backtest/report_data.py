@@ -63,8 +63,8 @@ def as_json(report: Report) -> dict[str, Any]:
         "allowed_hosts": [*results.connections.allowed_hosts],
         "changed_files": [*results.files.changed],
         "read_files": [*results.files.read],
-        "originals": dict(results.originals.kept),
-        "lost_originals": dict(results.originals.lost),
+        "blocked_writes": [*results.connections.blocked_writes],
+        "bot_directory": results.files.directory,
         "dead_threads": [
             {
                 "name": each.thread,

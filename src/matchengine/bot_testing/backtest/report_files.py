@@ -32,7 +32,6 @@ def set_aside(directory: Path) -> None:
 
 def write(directory: Path, report: Report) -> list[Path]:
     """Write all files, and return their paths."""
-    directory.mkdir(parents=True, exist_ok=True)  # the bot may have removed it
     for name, content in _CONTENTS.items():
         (directory / name).write_text(content(report), encoding="utf-8", newline="")
     return [directory / name for name in _CONTENTS]

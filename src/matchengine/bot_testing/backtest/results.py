@@ -14,16 +14,15 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.bot_testing.backtest.account_history import Change, Close, read_account, read_markets
-from matchengine.bot_testing.backtest.confinement import Connections
 from matchengine.bot_testing.backtest.exits import Exit, read_exits
 from matchengine.bot_testing.backtest.figures import Figures, Part, Point, by_market, by_month, figures_of
 from matchengine.bot_testing.backtest.inside.file_uses import BotFiles
 from matchengine.bot_testing.backtest.inside.link import Death
 from matchengine.bot_testing.backtest.messages import Message
-from matchengine.bot_testing.backtest.originals import Originals
 from matchengine.bot_testing.backtest.price_history import PriceHistory, traded_candles
 from matchengine.bot_testing.backtest.trades import Ledger, Trade
 from matchengine.bot_testing.backtest.valuation import DECIMALS, Valuation
+from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.bot_testing.embedded.records import ConditionalOrder, Fill, FuturesFill, OpenOrder
 from matchengine.bot_testing.embedded.request_log import Refusal
 from matchengine.bot_testing.venue import Venue
@@ -111,7 +110,6 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     advice: list[str] = []
     #: Are added when the bot has ended.
     files: BotFiles = BotFiles()
-    originals: Originals = Originals()
 
 
 def collect(

@@ -11,7 +11,6 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
@@ -19,7 +18,6 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace
 
 from matchengine.bot_testing.backtest import advice, inside
-from matchengine.bot_testing.backtest.confinement import Confinement
 from matchengine.bot_testing.backtest.demands import Demands
 from matchengine.bot_testing.backtest.doubts import Circumstances, Doubt, doubts_about_files, find_doubts
 from matchengine.bot_testing.backtest.inputs import inputs_of
@@ -27,17 +25,16 @@ from matchengine.bot_testing.backtest.inside.file_uses import BotFiles, read_use
 from matchengine.bot_testing.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.bot_testing.backtest.market import MarketPlan
 from matchengine.bot_testing.backtest.messages import Messages
-from matchengine.bot_testing.backtest.originals import Originals, OriginalsStore
 from matchengine.bot_testing.backtest.player import Player
 from matchengine.bot_testing.backtest.report import Report
 from matchengine.bot_testing.backtest.results import Conduct, collect
 from matchengine.bot_testing.backtest.stepped_venue import SteppedVenue
-from matchengine.bot_testing.bot_start.inside.destinations import is_binance
-from matchengine.bot_testing.bot_start.preparation import prepare_bot
+from matchengine.bot_testing.bot_start.confinement import BotPlan, Confinement
+from matchengine.bot_testing.bot_start.preparation import REFUSAL_FILE
+from matchengine.bot_testing.bot_start.refusals import names_binance
 from matchengine.errors import InputError
 from matchengine.up.flows.walks import LEGS
 from matchengine.util import interruptible, system
-from matchengine.util.scratch import scratch_directory
 from matchengine.util.times import from_ms
 
 _POLL_S: Final = 0.1
@@ -57,13 +54,11 @@ _FOR_CRON: Final = "it has ended before the market; if cron or a scheduler start
 class BacktestSettings(NamedTuple):
     """The options of ``matchengine backtest`` that concern the bot.  ``every_ms`` is 0 if it starts only once."""
 
-    command: Sequence[str]
+    bot: BotPlan
     account: str
     seed: int
     timeout_s: int
-    output: Path
     every_ms: int = 0
-    allowed_hosts: Sequence[str] = ()
 
 
 class Ending(NamedTuple):
@@ -85,11 +80,12 @@ def run_backtest(
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
     began = from_ms(market.start_ms)
     with ExitStack() as stack:
+        confinement = Confinement(settings.bot, stack, on_progress)
         venue = SteppedVenue.of(market.file, market.start_ms)
         venue.on_progress = on_progress
         stack.enter_context(venue)
         venue.accept_any_key(settings.account)
-        run = _Run(venue, market, settings, stack, on_progress)
+        run = _Run(venue, market, settings, confinement, stack, on_progress)
         stack.enter_context(_on_first_signal(run.interrupt))
         ending = run.play()
         on_progress(f"{ending.text}; the market's time is {venue.now():%Y-%m-%d %H:%M:%S} UTC")
@@ -106,10 +102,10 @@ def run_backtest(
         remarks = advice.silent_streams(results.refusals) if results.fills else run.advise(conduct, doubts, ending)
         if ending is _BOT_HAS_ENDED and not conduct.deaths:
             remarks.append(_FOR_CRON)
-        inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
+        inputs = inputs_of(results, market, settings.bot.command, settings.seed, settings.every_ms)
         files = run.stop()
         doubts += doubts_about_files(files)
-        return Report(replace(results, advice=remarks, files=files, originals=run.originals), doubts, inputs), ending
+        return Report(replace(results, advice=remarks, files=files), doubts, inputs), ending
 
 
 class _Run:
@@ -120,6 +116,7 @@ class _Run:
         venue: SteppedVenue,
         market: MarketPlan,
         settings: BacktestSettings,
+        confinement: Confinement,
         stack: ExitStack,
         on_progress: Callable[[str], None],
     ) -> None:
@@ -127,7 +124,8 @@ class _Run:
         self._market = market
         self._settings = settings
         self._on_progress = on_progress
-        directory = Path(stack.enter_context(scratch_directory()))
+        self._confinement = confinement
+        directory = confinement.notes
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._player = Player(venue, market, listener, on_progress)
         self._messages = Messages(lambda: from_ms(self._player.now_ms))
@@ -135,13 +133,10 @@ class _Run:
         venue.tell_requests(self._demands.note_request)
         self._unused = venue.rest_unused_markets()
         message_port = stack.enter_context(venue.serving(self._messages))
-        self._refusal_file = directory / "refusal.txt"
         self._deaths_file = directory / "deaths.txt"
         self._deaths_file.touch()
         self._uses_file = directory / "uses.txt"
         self._uses_file.touch()
-        self._originals_store = OriginalsStore(settings.output, directory)
-        stack.push(self._tell_originals_after_error)
         self._clock_settings = ClockSettings(
             link_port=listener.getsockname()[1],
             venue_port=urlsplit(venue.url).port or 0,
@@ -150,23 +145,14 @@ class _Run:
             end_ms=market.end_ms,
             seed=settings.seed,
             timeout_s=settings.timeout_s,
-            refusal_file=str(self._refusal_file),
+            refusal_file=str(directory / REFUSAL_FILE),
             deaths_file=str(self._deaths_file),
             starts_file=str(directory / "starts"),
             time_file=str(directory / "time"),
             uses_file=str(self._uses_file),
-            originals_directory=str(self._originals_store.directory),
-            waiting_directory=str(self._originals_store.waiting),
         )
-        bot = prepare_bot(
-            directory,
-            url=venue.url,
-            message_port=message_port,
-            allowed_hosts=settings.allowed_hosts,
-            module=Path(inside.__file__),
-        )
-        own_ports = (self._clock_settings.link_port, self._clock_settings.venue_port, message_port)
-        self._confinement = Confinement(settings.command, bot, own_ports, stack, on_progress)
+        link_port = self._clock_settings.link_port
+        confinement.lead_to(venue.url, message_port, other_ports=[link_port], module=Path(inside.__file__))
         self._running = stack.enter_context(ExitStack())
         stack.callback(self._player.close)
         self._is_interrupted = False
@@ -180,21 +166,7 @@ class _Run:
         """End the bot, and return its files.  Many bots save their state only as they end."""
         self._player.close()
         self._running.close()
-        return read_uses(self._uses_file)
-
-    @cached_property
-    def originals(self) -> Originals:
-        """Only for a bot that has ended."""
-        return self._originals_store.settle()
-
-    def _tell_originals_after_error(self, error: type[BaseException] | None, *_: object) -> None:
-        """Such a run has no report."""
-        if error is None:
-            return
-        if self.originals.kept:
-            self._on_progress(f"the originals of the files that the bot changed are in {self.originals.place()}")
-        for loss in self.originals.losses():
-            self._on_progress(loss)
+        return read_uses(self._uses_file, self._confinement.directory, self._confinement.temporary)
 
     # --- playing ---------------------------------------------------------------------------
 
@@ -254,7 +226,7 @@ class _Run:
     def _follow(self, bot: subprocess.Popen[bytes]) -> Ending:
         while self._player.now_ms < self._market.end_ms:
             exit_code = bot.poll()
-            self._require_no_refusal()
+            self._confinement.watch()
             if exit_code is not None:
                 self._player.catch_up_with_ended_bot(self._clock_settings.bots_ms())
             if exit_code:
@@ -268,23 +240,20 @@ class _Run:
                 self._advise_early()
             self._player.wait(_POLL_S)
         self._player.let_launchers_finish(bot.pid, self._settings.timeout_s)
-        self._require_no_refusal()
+        self._confinement.watch()
         return _REACHED_END
 
     # --- what has gone wrong ---------------------------------------------------------------
 
-    def _require_no_refusal(self) -> None:
-        if self._refusal_file.exists() and (cause := self._refusal_file.read_text(encoding="utf-8")):
-            raise InputError(cause)
-
     def _require_binance(self) -> None:
         for target in self._confinement.connections().blocked:
-            if is_binance(target.partition(" ")[0].partition(":")[0]):
+            if names_binance(target):
                 raise InputError(f"it has tried to reach {target}, and was stopped. {_WHAT_IS_REDIRECTED}")
 
     def _obstacles(self) -> list[str]:
         connections = self._confinement.connections()
         lines = [f"A connection to {each} was blocked." for each in connections.blocked]
+        lines += [f"A write to {each} was blocked." for each in connections.blocked_writes]
         return lines + [f"It could not start {each}." for each in connections.missed_programs]
 
     def _other_causes(self) -> str:

@@ -1,15 +1,12 @@
 """The test venue of a backtest, in which nothing that a bot sees depends on real time."""
 
-import logging
-import socket
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from typing import Any, Final, Self
+from typing import Any, Self
 
-from aiohttp import web
 from msgspec.structs import replace
 
-from matchengine.bot_testing.backtest.messages import MAX_REQUEST_BYTES, Messages
+from matchengine.bot_testing.backtest.messages import Messages
 from matchengine.bot_testing.backtest.unused_markets import UnusedMarkets
 from matchengine.bot_testing.embedded.request_log import SentRequest
 from matchengine.bot_testing.venue import Venue
@@ -17,8 +14,6 @@ from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.up.flows.candle_flow import CANDLES_ENDED, FollowedCandles, PlayedCandles
 from matchengine.up.flows.events import VenueEvent
 from matchengine.up.venue_file.model import VenueFile
-
-_SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it must reach no handler
 
 
 class SteppedVenue(Venue):
@@ -73,20 +68,9 @@ class SteppedVenue(Venue):
         """Answer chat messages in the venue's thread during the block, which gets the port."""
         stack = AsyncExitStack()
         try:
-            yield self._call(self._answer_messages(messages, stack))
+            yield self._call(messages.start(stack))
         finally:
             self._call(stack.aclose())
-
-    async def _answer_messages(self, messages: Messages, stack: AsyncExitStack) -> int:
-        application = web.Application(client_max_size=MAX_REQUEST_BYTES)
-        application.router.add_route("*", "/{path:.*}", messages.answer)
-        # Without a log, because the paths contain tokens.
-        runner = web.AppRunner(application, access_log=None, logger=_SILENT, shutdown_timeout=0)
-        await runner.setup()
-        stack.push_async_callback(runner.cleanup)
-        listener = socket.create_server(("127.0.0.1", 0))
-        await web.SockSite(runner, listener).start()
-        return int(listener.getsockname()[1])
 
     def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """The result of a coroutine that runs in the venue's thread."""

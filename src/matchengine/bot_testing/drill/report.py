@@ -75,6 +75,8 @@ class DrillReport(msgspec.Struct, frozen=True):
     checked: list[str]
     #: The options for expectations that the owner has not stated, and that were therefore not checked.
     not_given: list[str]
+    #: The copy in which the bot has run; empty if its owner has started it.
+    bot_directory: str = ""
 
     def text(self) -> str:
         """For the terminal; the verdict is the last line."""

@@ -2,9 +2,10 @@
 
 import asyncio
 import signal
-import subprocess
 import time
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping
+from contextlib import AsyncExitStack, ExitStack
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -12,7 +13,8 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from matchengine.bot_testing.bot_start.preparation import prepare_bot
+from matchengine.bot_testing.bot_start.confinement import BotPlan, Confinement
+from matchengine.bot_testing.bot_start.message_server import MessageServer
 from matchengine.bot_testing.drill.expectations import BotIntent
 from matchengine.bot_testing.drill.injector import DrillInjector
 from matchengine.bot_testing.drill.judge import judge_bot
@@ -26,7 +28,7 @@ from matchengine.bot_testing.embedded.faults.kinds import DrillFaultKind
 from matchengine.bot_testing.embedded.faults.proxy import proxying
 from matchengine.bot_testing.embedded.faults.traffic import UNDER_WAY_S
 from matchengine.cluster.directories import work_directory
-from matchengine.errors import ClusterError
+from matchengine.errors import InputError
 from matchengine.gateways.web.serving import listen
 from matchengine.up.running import open_venue
 from matchengine.up.venue_file.model import VenueFile
@@ -35,16 +37,15 @@ from matchengine.util.scratch import scratch_path
 from matchengine.util.work_in_flight import wait_until_done
 from matchengine.venue.client.exchange import ExchangeReader
 
-_STDERR: Final = 2
 _POLL_S: Final = 0.1
 
 
 class DrillSettings(msgspec.Struct, frozen=True):
-    """The options of ``matchengine drill``.  Without a ``command``, the user starts the bot."""
+    """The options of ``matchengine drill``.  Without a ``bot``, the user starts the bot."""
 
     seed: int
     kinds: set[DrillFaultKind]
-    command: Sequence[str]
+    bot: BotPlan | None
     account: str
     listen: str
     intent: BotIntent
@@ -56,6 +57,15 @@ class DrillSettings(msgspec.Struct, frozen=True):
 
 async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Callable[[str], None]) -> DrillReport:
     """The first Ctrl-C or SIGTERM after the market has opened ends the drill early, and the second abandons it."""
+    with ExitStack() as stack:
+        confinement = Confinement(settings.bot, stack, on_progress) if settings.bot else None
+        report = await _drill(file, settings, confinement, on_progress)
+    return replace(report, bot_directory=str(confinement.directory)) if confinement else report
+
+
+async def _drill(
+    file: VenueFile, settings: DrillSettings, confinement: Confinement | None, on_progress: Callable[[str], None]
+) -> DrillReport:
     faults = [FaultOutcome(fault) for fault in plan_faults(settings.seed, settings.kinds)]
     with listen(settings.listen) as listening, work_directory(settings.work_dir) as directory:
         market = scratch_path(directory / "market")
@@ -82,31 +92,47 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
             ).inject
             foreign_keys = ForeignKeys()
             foreign_keys.accept_for(key, file.up.keys)
-            async with proxying(listening, venue.web, interference, foreign_keys=foreign_keys):
+            async with (
+                proxying(listening, venue.web, interference, foreign_keys=foreign_keys),
+                AsyncExitStack() as stack,
+            ):
 
                 async def drill(*endings: Coroutine[Any, Any, object]) -> None:
                     await _first(injecting(faults), venue.wait(), interrupted.wait(), *endings)
 
-                if settings.command:
-                    bot = prepare_bot(
-                        directory,
-                        url=variables["MATCHENGINE_URL"],
-                        # A bot may use a second account, or sign with a private key that the venue does not have.
-                        kept_keys=[each.key for each in venue.keys.values() if each != key or not each.secret],
-                        only_binance=True,
-                    )
-                    ending = await _with_command(settings, bot.environment | variables, drill, on_progress)
-                    for target in bot.blocked():
-                        on_progress(f"the guard blocked {target}")
+                if confinement:
+                    message_port = await _message_server(on_progress).start(stack)
+                    # A bot may use a second account, or sign with a private key that the venue does not have.
+                    kept_keys = [each.key for each in venue.keys.values() if each != key or not each.secret]
+                    confinement.lead_to(variables["MATCHENGINE_URL"], message_port, kept_keys=kept_keys)
+                    ending = await _with_bot(confinement, variables, settings.grace_s, drill, on_progress)
                 else:
                     exports = [system.export_line(name, value) for name, value in variables.items()]
-                    on_progress("\n  ".join(["start the bot with:", *exports]))
+                    on_progress(
+                        "\n  ".join(
+                            [
+                                "a bot that you start is neither redirected nor confined; give it only this key:",
+                                *exports,
+                            ]
+                        )
+                    )
                     await drill()
                     ending = BotEnding(time.time())
                     interrupted.clear()
                     await _first(_absence(interference, settings.grace_s, on_progress), interrupted.wait())
             record = DrillRecord(interference.traffic, faults, await journal(), ending, settings.recovery_s)
     return judge_bot(settings.seed, record, settings.intent)
+
+
+def _message_server(on_progress: Callable[[str], None]) -> MessageServer:
+    services: set[str] = set()
+
+    def tell_once(service: str, _text: str) -> None:
+        if service not in services:
+            services.add(service)
+            on_progress(f"the bot's messages for {service} are not sent")
+
+    return MessageServer(partial(datetime.now, UTC), tell_once)
 
 
 def _interruption() -> asyncio.Event:
@@ -131,18 +157,21 @@ async def _first(*jobs: Coroutine[Any, Any, object]) -> None:
         task.result()
 
 
-async def _with_command(
-    settings: DrillSettings,
-    environment: Mapping[str, str],
+async def _with_bot(
+    confinement: Confinement,
+    variables: Mapping[str, str],
+    grace_s: float,
     drill: Callable[..., Coroutine[Any, Any, None]],
     on_progress: Callable[[str], None],
 ) -> BotEnding:
     """Run the bot during the drill."""
-    bot = _start(settings.command, environment)
+    bot = confinement.start(variables)
 
     async def ended() -> None:
-        while bot.poll() is None:  # noqa: ASYNC110 - it is no process of asyncio
+        while bot.poll() is None:
+            confinement.watch()
             await asyncio.sleep(_POLL_S)
+        confinement.watch()
 
     try:
         await drill(ended())
@@ -150,25 +179,18 @@ async def _with_command(
         if bot.poll() is not None:
             on_progress(f"the bot has ended by itself, with exit code {bot.returncode}")
             return BotEnding(stopped_s, was_asked=False, exit_code=bot.returncode)
-        on_progress(f"stopping the bot with SIGINT; it has {settings.grace_s:g} s to clean up")
+        on_progress(f"stopping the bot with SIGINT; it has {grace_s:g} s to clean up")
         system.interrupt_group(bot)
         try:
-            await asyncio.wait_for(ended(), settings.grace_s)
+            await asyncio.wait_for(ended(), grace_s)
         except TimeoutError:
             on_progress("the bot has not ended in that time (--grace), and is killed")
         return BotEnding(stopped_s, exit_code=bot.returncode)
+    except InputError as error:
+        raise InputError(f"the bot cannot run: {error}") from None
     finally:
         system.kill_group(bot)
         interruptible.reap(bot)
-
-
-def _start(command: Sequence[str], environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
-    """Not by the event loop, which may fork beside the threads of gRPC."""
-    try:
-        # In a group of its own, the bot gets no Ctrl-C from the terminal while a fault still lasts.
-        return system.start_process(command, environment, stdin=subprocess.DEVNULL, output=_STDERR)
-    except OSError as error:
-        raise ClusterError(f"{command[0]} cannot be started: {error.strerror}") from error
 
 
 async def _absence(interference: Interference, duration_s: float, on_progress: Callable[[str], None]) -> None:

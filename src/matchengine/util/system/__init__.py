@@ -3,7 +3,7 @@
 ``posix.py`` and ``windows.py`` define the same names.  The former says what each one does, and the latter says only how
 Windows differs.  No other module asks which system it runs on, or uses a call that one of the three lacks.  The
 exceptions are ``tools/chaos`` and the HashiCorp backend, which refuse to start where they cannot work.
-``seccomp.py`` has what only Linux offers.
+``seccomp.py``, ``landlock.py`` and ``libc.py`` have what only Linux offers.
 """
 
 import sys

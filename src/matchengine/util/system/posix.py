@@ -266,7 +266,13 @@ INTERRUPTED_EXIT_CODE: Final[int] = -signal.SIGINT
 
 
 def start_process(
-    command: Sequence[str], environment: Mapping[str, str], *, stdin: int, output: int, locks: Sequence[int] = ()
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    stdin: int,
+    output: int,
+    directory: Path | None = None,
+    locks: Sequence[int] = (),
 ) -> subprocess.Popen[bytes]:
     """Start a process in a group of its own, which Ctrl-C in our terminal does not reach.
 
@@ -274,7 +280,14 @@ def start_process(
     if this process is killed.
     """
     return subprocess.Popen(  # noqa: S603 - without a shell
-        command, env=environment, stdin=stdin, stdout=output, stderr=output, start_new_session=True, pass_fds=locks
+        command,
+        cwd=directory,
+        env=environment,
+        stdin=stdin,
+        stdout=output,
+        stderr=output,
+        start_new_session=True,
+        pass_fds=locks,
     )
 
 

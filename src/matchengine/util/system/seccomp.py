@@ -13,14 +13,20 @@ import socket
 import struct
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Final, NamedTuple
+
+from matchengine.util.system.libc import call_libc, forgo_new_privileges
 
 
 class SocketCall(NamedTuple):
-    """A call's IP address and port, unless it names none, and the first bytes that it sends."""
+    """A call's address, unless it names none, and the first bytes that it sends."""
 
-    address: tuple[str, int] | None
+    #: An IP address with a port, the real path of a Unix socket, or the name of an abstract one after "@".
+    address: tuple[str, int] | str | None
     data: bytes
+    #: Such a call sends nothing.
+    connects_datagrams: bool = False
 
 
 class _Processor(NamedTuple):
@@ -41,8 +47,7 @@ _PROCESSORS: Final = {
 _IO_URING_SETUP: Final = 425
 _FIRST_X32_CALL: Final = 0x40000000
 
-# From linux/prctl.h and linux/seccomp.h.
-_PR_SET_NO_NEW_PRIVS: Final = 38
+# From linux/seccomp.h.
 _SET_MODE_FILTER: Final = 1
 _FLAG_SPEC_ALLOW: Final = 4
 _FLAG_NEW_LISTENER: Final = 8
@@ -75,6 +80,7 @@ _MMSGHDR_BYTES: Final = 64
 _MAX_MESSAGES: Final = 1024
 _IOVEC: Final = struct.Struct("=QQ")
 _MAX_READ_BYTES: Final = 4096
+_AF_UNIX: Final = 1
 #: Where ``struct sockaddr`` has the IP address.
 _IP_BYTES: Final[dict[int, slice]] = {socket.AF_INET: slice(4, 8), socket.AF_INET6: slice(8, 24)}
 
@@ -87,15 +93,14 @@ class SocketFilter:
         if not is_known:
             raise OSError(errno.ENOSYS, "it needs Linux on x86-64 or ARM64")
         self._processor = _PROCESSORS[platform.machine()]
-        self._libc = ctypes.CDLL(None, use_errno=True)
         code = _program(self._processor)
         buffer = ctypes.create_string_buffer(code)
         program = struct.pack("HP", len(code) // _INSTRUCTION.size, ctypes.addressof(buffer))
         # Without SPEC_ALLOW, kernels before 5.16 slow a filtered process down to protect it from Spectre.
         flags = _FLAG_NEW_LISTENER | _FLAG_SPEC_ALLOW
         try:
-            self._call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-            self._listener = self._call("syscall", self._processor.seccomp, _SET_MODE_FILTER, flags, program)
+            forgo_new_privileges()
+            self._listener = call_libc("syscall", self._processor.seccomp, _SET_MODE_FILTER, flags, program)
         except OSError as error:
             raise OSError(error.errno, f"the kernel refuses a seccomp filter: {error.strerror}") from error
 
@@ -118,7 +123,7 @@ class SocketFilter:
 
     def _decide_next(self, may_pass: Callable[[SocketCall | None], bool]) -> None:
         notification = ctypes.create_string_buffer(_NOTIFICATION.size)
-        self._call("ioctl", self._listener, _NOTIF_RECV, notification)
+        call_libc("ioctl", self._listener, _NOTIF_RECV, notification)
         identity, thread, number, *arguments = _NOTIFICATION.unpack(notification.raw)
         try:
             passes = all(map(may_pass, self._calls_in(thread, number, arguments)))
@@ -127,14 +132,14 @@ class SocketFilter:
         except OSError, ValueError, struct.error:
             passes = False  # the process has ended, or its arguments are invalid
         response = _RESPONSE.pack(identity, 0, _FLAG_CONTINUE) if passes else _RESPONSE.pack(identity, -errno.EACCES, 0)
-        self._call("ioctl", self._listener, _NOTIF_SEND, response)
+        call_libc("ioctl", self._listener, _NOTIF_SEND, response)
 
     def _calls_in(self, thread: int, number: int, arguments: list[int]) -> list[SocketCall]:
-        _socket, pointer, size, _flags, address_pointer, address_size = arguments
+        descriptor, pointer, size, _flags, address_pointer, address_size = arguments
         if number == self._processor.connect:
-            return [SocketCall(_parse_address(self._read(thread, pointer, size)), b"")]
+            return [SocketCall(self._address_at(thread, pointer, size), b"", _is_udp(thread, descriptor))]
         if number == self._processor.sendto:
-            address = _parse_address(self._read(thread, address_pointer, address_size))
+            address = self._address_at(thread, address_pointer, address_size)
             return [SocketCall(address, self._read(thread, pointer, size))]
         count = min(size, _MAX_MESSAGES) if number == self._processor.sendmmsg else 1
         return [self._message_at(thread, pointer + index * _MMSGHDR_BYTES) for index in range(count)]
@@ -144,7 +149,14 @@ class SocketFilter:
         data = b""
         for start, size in _IOVEC.iter_unpack(self._read(thread, buffers, count * _IOVEC.size)):
             data += self._read(thread, start, min(size, _MAX_READ_BYTES - len(data)))
-        return SocketCall(_parse_address(self._read(thread, address_pointer, address_size)), data)
+        return SocketCall(self._address_at(thread, address_pointer, address_size), data)
+
+    def _address_at(self, thread: int, pointer: int, size: int) -> tuple[str, int] | str | None:
+        sockaddr = self._read(thread, pointer, size)
+        family = int.from_bytes(sockaddr[:2], sys.byteorder)
+        if family == _AF_UNIX:
+            return _unix_address(thread, os.fsdecode(sockaddr[2:]))
+        return _ip_address(family, sockaddr) if family in _IP_BYTES else None
 
     def _read(self, thread: int, pointer: int, size: int) -> bytes:
         """The beginning of a buffer in another process."""
@@ -154,15 +166,8 @@ class SocketFilter:
         buffer = ctypes.create_string_buffer(size)
         ours = _IOVEC.pack(ctypes.addressof(buffer), size)
         theirs = _IOVEC.pack(pointer, size)
-        count = self._call("process_vm_readv", thread, ours, 1, theirs, 1, 0)
+        count = call_libc("process_vm_readv", thread, ours, 1, theirs, 1, 0)
         return buffer.raw[:count]
-
-    def _call(self, name: str, *arguments: object) -> int:
-        words = [ctypes.c_ulong(each) if isinstance(each, int) else each for each in arguments]
-        result: int = getattr(self._libc, name)(*words)
-        if result < 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-        return result
 
 
 def _program(processor: _Processor) -> bytes:
@@ -185,10 +190,20 @@ def _program(processor: _Processor) -> bytes:
     return b"".join(_INSTRUCTION.pack(*each) for each in instructions)
 
 
-def _parse_address(sockaddr: bytes) -> tuple[str, int] | None:
-    family = int.from_bytes(sockaddr[:2], sys.byteorder)
-    if family not in _IP_BYTES:
-        return None
+def _is_udp(thread: int, descriptor: int) -> bool:
+    protocol = ctypes.create_string_buffer(32)
+    path = f"/proc/{thread}/fd/{descriptor}".encode()
+    call_libc("getxattr", path, b"system.sockprotoname", protocol, len(protocol))
+    return protocol.value.startswith(b"UDP")
+
+
+def _unix_address(thread: int, name: str) -> str:
+    if name.startswith("\0"):
+        return name.replace("\0", "@")  # as /proc/net/unix writes it
+    return os.path.realpath(Path(f"/proc/{thread}/cwd", name.partition("\0")[0]))
+
+
+def _ip_address(family: int, sockaddr: bytes) -> tuple[str, int]:
     host = socket.inet_ntop(family, sockaddr[_IP_BYTES[family]])
     is_mapped_ipv4 = host.startswith("::ffff:") and "." in host
     return host.removeprefix("::ffff:") if is_mapped_ipv4 else host, int.from_bytes(sockaddr[2:4], "big")

@@ -268,6 +268,7 @@ def start_process(
     *,
     stdin: int,
     output: int,
+    directory: Path | None = None,
     locks: Sequence[int] = (),  # noqa: ARG001 - see the docstring
 ) -> subprocess.Popen[bytes]:
     """The process gets a hidden console and a job of its own.
@@ -279,6 +280,7 @@ def start_process(
     process = subprocess.Popen(  # noqa: S603 - without a shell
         # Windows itself finds only programs that end in .exe, and not npm.cmd, for example.
         [shutil.which(command[0]) or command[0], *command[1:]],
+        cwd=directory,
         env=environment,
         stdin=stdin,
         stdout=subprocess.PIPE if must_relay else output,

@@ -9,7 +9,6 @@ from __future__ import annotations
 import atexit
 import math
 import os
-import re
 import struct
 from bisect import bisect_right
 from collections.abc import Callable
@@ -20,10 +19,8 @@ from os import utime as real_utime
 from pathlib import Path
 from stat import S_ISREG
 from typing import Any, Final
-from urllib.parse import unquote, urlsplit
 
 from .clock import MarketClock
-from .file_keeper import FileKeeper
 from .file_uses import FileUses, is_older
 from .link import START, ClockSettings, Link
 from .private_names import renew_stat_of_pathlib
@@ -35,8 +32,6 @@ _PLACES: Final = {"st_mtime": 8, "st_ctime": 9}
 _MAX_WATCHED: Final = 32
 #: A file's date on the disk, and the one that the bot sees instead, in nanoseconds.
 _RECORD: Final = struct.Struct("qq")
-#: The slash that a URI has before a drive of Windows.
-_BEFORE_DRIVE: Final = re.compile(r"^/(?=[A-Za-z]:)")
 
 
 class FileTimes:
@@ -51,9 +46,6 @@ class FileTimes:
         self._first_start_ns, _ = self._starts[0]
         self._began_ns, _ = self._starts[-1]
         self._uses = FileUses(settings.uses_file, self._first_start_ns)
-        self._keeper = FileKeeper(
-            settings.originals_directory, settings.waiting_directory, self._own_directory, self._first_start_ns
-        )
         #: The date that each watched path had at its last check, in the order of their changes.
         self._watched: dict[str, int] = {}
         #: For files without a record, by device and inode: the date on the disk, and the time of the bot's first look.
@@ -97,18 +89,13 @@ class FileTimes:
                 return
         is_read = not flags & (os.O_WRONLY | os.O_TRUNC)
         is_write = bool(flags & (os.O_WRONLY | os.O_RDWR | os.O_TRUNC | os.O_CREAT))
-        if is_write:
-            self._keeper.before_write(file)
         self._use(file, is_read=is_read, is_write=is_write)
 
     def _on_connect(self, database: Any) -> None:
-        is_uri = isinstance(database, str) and database.startswith("file:")
-        file = _BEFORE_DRIVE.sub("", unquote(urlsplit(database).path)) if is_uri else database
-        self._keeper.before_connect(file)
+        file = import_module("matchengine_inside.write_guard").file_of_database(os.fsdecode(database))
         self._use(file, is_read=True, is_write=True)
 
     def _on_write(self, file: Any, *_: object) -> None:
-        self._keeper.before_write(file)
         self._use(file, is_read=False, is_write=True)
 
     def _on_copy(self, _source: Any, target: Any, *_: object) -> None:
@@ -116,28 +103,23 @@ class FileTimes:
         self._on_write(target)
 
     def _on_rename(self, source: Any, target: Any, _source_directory: int, target_directory: int) -> None:
-        self._keeper.before_rename(source, target)
         self._use(source, is_read=False, is_write=True)
         self._on_remove(target, target_directory)
 
     def _on_remove(self, file: Any, directory: int) -> None:
         self._use(file, is_read=False, is_write=True)
         if directory < 0:
-            self._keeper.before_remove(file)
             # Otherwise a bot that keeps replacing its state would leave a record each time.
             with suppress(OSError, ValueError):
                 os.remove(self._record_path(real_stat(file, follow_symlinks=False)))
 
     def _on_rmtree(self, top: Any, *_: object) -> None:
         """Its own calls of ``os.remove`` have only the files' names, without their directories."""
-        self._keeper.before_remove_tree(top)
         for directory, _subdirectories, names in os.walk(top):
             for name in names:
                 self._use(os.path.join(directory, name), is_read=False, is_write=False)
 
     def _use(self, file: Any, *, is_read: bool, is_write: bool) -> None:
-        if self._keeper.is_at_work():
-            return
         try:
             path = os.path.abspath(os.fsdecode(file))
             if path.startswith(self._own_directory) or "__pycache__" in path:

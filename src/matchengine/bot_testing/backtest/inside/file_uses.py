@@ -19,8 +19,9 @@ _NO_DATA: Final = re.compile(r"__pycache__|(site|dist)-packages|\.pyc?$|^/(dev|p
 
 
 class BotFiles(NamedTuple):
-    """Sorted paths, which are relative if they are below the working directory."""
+    """Sorted paths, which are relative if they are in the ``directory`` in which the bot ran."""
 
+    directory: str = ""
     #: Written, created, renamed or removed.
     changed: tuple[str, ...] = ()
     #: Only those that were there before the backtest.
@@ -40,7 +41,7 @@ class FileUses:
         if (path, is_read) in self._noted or _NO_DATA.search(path):
             return
         self._noted.add((path, is_read))
-        state = state_of(path)
+        state = _state_of(path)
         was_there = state is not None and is_older(real_stat(path), self._first_start_ns)
         with open(self._uses_file, "a", encoding="utf-8") as file:
             file.write(json.dumps([path, is_read, state if was_there else None]) + "\n")
@@ -53,24 +54,24 @@ def is_older(status: os.stat_result, real_ns: int) -> bool:
     return status.st_mtime_ns < real_ns or has_older_status
 
 
-def read_uses(uses_file: Path) -> BotFiles:
-    """What the notes say, once the bot has ended."""
+def read_uses(uses_file: Path, directory: Path, temporary: Path) -> BotFiles:
+    """What the notes say, once the bot has ended.  Its ``temporary`` files are left out."""
     before: dict[str, list[int] | None] = {}
     read = set()
     for line in uses_file.read_text(encoding="utf-8").splitlines():
         path, is_read, state = json.loads(line)
         if before.setdefault(path, state) and is_read:
             read.add(path)
-    changed = {path for path, state in before.items() if state_of(path) != state}
-    return BotFiles(*(tuple(sorted(map(shown_path, paths))) for paths in (changed, read)))
+    changed = {path for path, state in before.items() if _state_of(path) != state}
+
+    def shown(paths: set[str]) -> tuple[str, ...]:
+        lasting = (each for each in paths if not Path(each).is_relative_to(temporary))
+        return tuple(sorted(each.removeprefix(os.path.join(directory, "")) for each in lasting))
+
+    return BotFiles(str(directory), shown(changed), shown(read))
 
 
-def shown_path(path: str) -> str:
-    """An absolute path as the report shows it."""
-    return path.removeprefix(os.path.join(os.getcwd(), ""))
-
-
-def state_of(path: str) -> list[int] | None:
+def _state_of(path: str) -> list[int] | None:
     """What tells whether a file has changed; None if there is none."""
     try:
         status = real_stat(path)

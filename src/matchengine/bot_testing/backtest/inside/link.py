@@ -55,8 +55,6 @@ class ClockSettings(NamedTuple):
     starts_file: str
     time_file: str
     uses_file: str
-    originals_directory: str
-    waiting_directory: str
 
     def note_start(self) -> None:
         """Record that a run of the bot begins, with the date that the computer gives a file now."""

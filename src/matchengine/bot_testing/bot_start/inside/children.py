@@ -47,12 +47,11 @@ _ENVIRONMENT_IN_CREATE_PROCESS: Final = 6
 
 
 class ChildGuard:
-    """A program that is not Python is refused too, or with ``only_binance`` starts after a warning."""
+    """A program that is not Python is refused too, unless the settings let the bot run other code."""
 
     def __init__(self, settings: BotSettings, on_refused: Callable[[str], None]) -> None:
-        self._only_binance = settings.only_binance
+        self._may_run_other_code = settings.may_run_other_code
         self._on_refused = on_refused
-        self._warned: set[str] = set()
         self._kept: dict[str, str] = {}
 
     def install(self) -> None:
@@ -177,11 +176,8 @@ class ChildGuard:
             self._judge_other_program(f"{SHELL_COMMAND} {command.split()[0].partition('=')[0]}")
 
     def _judge_other_program(self, description: str) -> None:
-        if not self._only_binance:
+        if not self._may_run_other_code:
             self._refuse(description)
-        if description not in self._warned:
-            self._warned.add(description)
-            sys.stderr.write(f"matchengine: warning: the bot starts {description}, which can reach the real Binance\n")
 
     def _refuse(self, description: str) -> NoReturn:
         files = (each.filename for each in reversed(traceback.extract_stack()))

@@ -40,7 +40,7 @@ def guarded_python(command: Sequence[str]) -> str:
     if not words:
         raise ValueError(
             f"{command[0]} is not Python or a Python script, so it cannot be guarded; "
-            "name the bot's Python, as in `.venv/bin/python bot.py`"
+            "for a Python bot, name its Python, as in `.venv/bin/python bot.py`"
         )
     for flag in _flags(words[1:]):
         if flag in "IES":

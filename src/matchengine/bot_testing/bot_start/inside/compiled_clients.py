@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import sys
+import os
 from collections.abc import Callable
-from typing import Final, NamedTuple
+from pathlib import Path
+from typing import Final, NamedTuple, NoReturn
 
 from .hooks import after_import
+from .settings import UNCONFINED_REMEDY
 
 
 class CompiledClient(NamedTuple):
@@ -33,11 +35,8 @@ def watch_imports(on_import: Callable[[CompiledClient], None]) -> None:
         watch(client)
 
 
-def warn_of(client: CompiledClient) -> None:
-    """A drill lets other hosts pass, and cannot know where the client will connect."""
-    sys.stderr.write(
-        f"matchengine: warning: {client.name} connects in compiled code, which a drill neither redirects nor blocks. "
-        "It trades at the REAL Binance, unless all its addresses are MATCHENGINE_URL and MATCHENGINE_WS_URL. "
-        f"See {client.guide}.\n"
-    )
-    sys.stderr.flush()
+def refuse(refusal_file: str, client: CompiledClient) -> NoReturn:
+    """End a bot that nothing confines.  An exception would be caught by the bot's retry loop."""
+    cause = f"it imports {client.name}, which connects in compiled code, and this system cannot confine that."
+    Path(refusal_file).write_text(f"{cause} {UNCONFINED_REMEDY} See {client.guide}.", encoding="utf-8")
+    os._exit(1)

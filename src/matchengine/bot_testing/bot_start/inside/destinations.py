@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from ipaddress import ip_address
 from typing import Any, Final
 
 _BINANCE_HOST: Final = re.compile(r"(.+\.)?binance(future|ops)?\.(com\.)?[a-z]+\.?", re.IGNORECASE)
-#: Binance's usual domains, for lists that take no pattern.
-BINANCE_DOMAINS: Final = ("binance.com", "binance.us", "binance.vision", "binancefuture.com")
 BINANCE_TRADING_HOSTS: Final = (
     *(f"{name}.binance.com" for name in ("api", "api1", "api2", "api3", "api4", "api-gcp", "fapi", "dapi", "papi")),
     *("ws-api.binance.com", "ws-fapi.binance.com", "api.binance.us"),
@@ -62,6 +61,29 @@ def is_local(host: str) -> bool:
 def plain_name(host: str) -> str:
     """The one spelling of a host's name: in lower case, and without a final dot."""
     return host.lower().removesuffix(".")
+
+
+def destination(host: str, port: object = None) -> str:
+    """A host with its port, if there is one, as ``--allow`` takes them and as messages name them."""
+    if host.removeprefix("::ffff:") == VENUE_MARK:
+        host = "binance.com"
+    name = "localhost" if is_local(host) else plain_name(host)
+    if not port:
+        return name
+    return f"[{name}]:{port}" if ":" in name else f"{name}:{port}"
+
+
+def host_of(target: str) -> str:
+    """The host in a :func:`destination`; ``""`` for a Unix socket."""
+    if target.startswith(("/", "@")):
+        return ""
+    has_port = target.startswith("[") or target.count(":") == 1
+    return target.rpartition(":")[0].strip("[]") if has_port else target
+
+
+def is_allowed(allowed: Collection[str], host: str, port: int | str) -> bool:
+    """Whether ``--allow`` names this host, alone or with this port."""
+    return destination(host) in allowed or destination(host, port) in allowed
 
 
 def is_binance(host: str) -> bool:

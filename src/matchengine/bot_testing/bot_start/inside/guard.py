@@ -1,4 +1,4 @@
-"""Fails the bot's connections that would leave this computer, and lists them in a file.
+"""Fails the bot's connections to anything but the run's servers, its own, and what is allowed.
 
 Rules of this file.  A check comes before the first byte leaves, and a name lookup counts as a connection.  The guard
 protects from a bot's accidents, and is no sandbox for hostile code.
@@ -11,16 +11,17 @@ import errno
 import os
 import socket
 from importlib import import_module
+from pathlib import Path
 from typing import Any, NoReturn
 
 from .allowed_hosts import AllowedHosts
-from .destinations import is_binance, is_local, proxied_host, requested_host
-from .hooks import after_import, before_call, on_audit_events
+from .destinations import destination, is_binance, is_local, proxied_host, requested_host
+from .hooks import Original, after_import, before_call, on_audit_events, wrap
 from .settings import BotSettings
 
 
 class ConnectionGuard:
-    """With ``only_binance`` it refuses Binance's hosts, and otherwise all other computers that are not ``allowed``."""
+    """It also keeps the list of all that the guard has blocked."""
 
     def __init__(self, settings: BotSettings, allowed: AllowedHosts) -> None:
         self._settings = settings
@@ -34,7 +35,7 @@ class ConnectionGuard:
                 "socket.connect": lambda _, address: self._check_address(address),
                 "socket.sendto": lambda _, address: self._check_address(address),
                 "socket.sendmsg": lambda _, address: self._check_address(address),
-                "socket.getnameinfo": self._check_address,
+                "socket.getnameinfo": lambda address: self._check_lookup(*address),
                 "socket.getaddrinfo": self._check_lookup,
                 "socket.gethostbyname": self._check_lookup,
                 "socket.gethostbyaddr": self._check_lookup,
@@ -56,6 +57,13 @@ class ConnectionGuard:
             before_call(kind, method, lambda *arguments: self._check_address(arguments[-1]))
         for method in ("send", "sendall"):
             before_call(kind, method, self._check_sent)
+        wrap(kind, "bind", self._bind)
+
+    def _bind(self, bind: Original, server: socket.socket, address: Any) -> None:
+        """All of the bot's processes may connect to the servers of one."""
+        bind(server, address)
+        bound = server.getsockname()
+        _append(self._settings.bound_file, str(bound[1]) if isinstance(bound, tuple) else _unix_address(bound))
 
     def _guard_tls(self, ssl: Any) -> None:
         before_call(ssl.SSLSocket, "send", self._check_sent)
@@ -82,25 +90,35 @@ class ConnectionGuard:
             before_call(pycares.Channel, method, check)
 
     def _check_address(self, address: Any) -> None:
-        has_host = isinstance(address, tuple) and isinstance(address[0], (str, bytes))
-        if has_host:
-            self._check_host(os.fsdecode(address[0]), address[1])
+        if isinstance(address, (str, bytes)):
+            self._check_unix_socket(_unix_address(address))
+        elif isinstance(address, tuple) and isinstance(address[0], (str, bytes)):
+            self._check_port(os.fsdecode(address[0]), address[1])
 
     def _check_lookup(self, host: str | bytes | None, port: object = None, *_: object) -> None:
         name = os.fsdecode(host or "")
-        if name != socket.gethostname():
-            self._check_host(name, port)
+        may_look_up = is_local(name) or name == socket.gethostname() or name in self._allowed
+        if not may_look_up:
+            self._refuse(destination(name, port))
 
-    def _check_host(self, host: str, port: object) -> None:
-        is_refused = is_binance(host) if self._settings.only_binance else not is_local(host)
-        if is_refused and host not in self._allowed:
-            self._refuse(f"{host}:{port}" if port else host)
+    def _check_port(self, host: str, port: int) -> None:
+        is_own = is_local(host) and (port in self._settings.own_ports or self._has_bound(str(port)))
+        if not is_own and not self._allowed.opens(host, port):
+            self._refuse(self._allowed.name(host, port))
+
+    def _check_unix_socket(self, path: str) -> None:
+        is_own = any(map(Path(path).is_relative_to, self._settings.own_directories)) or self._has_bound(path)
+        # Libraries try the sockets of services that may not be installed.
+        is_missing = not path.startswith("@") and not os.path.exists(path)
+        if not is_own and not is_missing and path not in self._settings.allowed:
+            self._refuse(path)
+
+    def _has_bound(self, place: str) -> bool:
+        return place in Path(self._settings.bound_file).read_text(encoding="utf-8").splitlines()
 
     def _check_sent(self, connection: object, data: Any, *_: object, **__: object) -> None:
         """Even "localhost" is refused, because the proxy may be a tunnel to another computer."""
-        host = proxied_host(data)
-        is_refused = is_binance(host) if self._settings.only_binance else bool(host)
-        if is_refused:
+        if host := proxied_host(data):
             self._refuse(f"{host} through a proxy")
         # A bot that has Binance's address from elsewhere escapes the redirection, and would send its key without TLS.
         if is_binance(named := requested_host(data)) and self._leads_elsewhere(connection):
@@ -114,13 +132,22 @@ class ConnectionGuard:
         """List ``target`` as blocked."""
         if target not in self._blocked:
             self._blocked.add(target)
-            with open(self._settings.blocked_file, "a", encoding="utf-8", errors="replace") as file:
-                file.write(f"{target}\n")
+            _append(self._settings.blocked_file, target)
 
     def _refuse(self, target: str) -> NoReturn:
         self.note_blocked(target)
-        rule = "must not reach Binance" if self._settings.only_binance else "must stay on this computer"
-        raise PermissionError(errno.EACCES, f"matchengine blocked {target}: a bot under test {rule}")
+        raise PermissionError(errno.EACCES, f"matchengine blocked {target}, which --allow does not name")
+
+
+def _append(path: str, line: str) -> None:
+    with open(path, "a", encoding="utf-8", errors="replace") as file:
+        file.write(f"{line}\n")
+
+
+def _unix_address(address: str | bytes) -> str:
+    """The real path of a Unix socket, or the name of an abstract one after "@"."""
+    name = os.fsdecode(address)
+    return name.replace("\0", "@") if name.startswith("\0") else os.path.realpath(name)
 
 
 def _use_asyncio_loop(library: Any) -> None:

@@ -22,7 +22,7 @@ _READY: Final = (220, b"ready")
 _OK: Final = [b"250 ok"]
 #: By the command (RFC 5321).  Any other command succeeds.
 _REPLIES: Final = {
-    b"EHLO": [b"250-backtest", b"250-STARTTLS", b"250-8BITMIME", b"250-SMTPUTF8", b"250 AUTH PLAIN LOGIN"],
+    b"EHLO": [b"250-matchengine", b"250-STARTTLS", b"250-8BITMIME", b"250-SMTPUTF8", b"250 AUTH PLAIN LOGIN"],
     b"AUTH": [b"235 accepted"],
     b"DATA": [b"354 continue"],
     b"QUIT": [b"221 closing"],
@@ -36,9 +36,12 @@ _ADDED_DOT: Final = re.compile(rb"(?m)^\.")
 def redirect_mail(message_port: int, allowed: AllowedHosts) -> None:
     """Replace every mail server that is not ``allowed``."""
 
-    def connect(original: Original, client: Any, host: str = "localhost", *arguments: Any, **options: Any) -> Any:
-        if host in allowed or host.rpartition(":")[0] in allowed:
-            return original(client, host, *arguments, **options)
+    def connect(
+        original: Original, client: Any, host: str = "localhost", port: int = 0, *rest: Any, **options: Any
+    ) -> Any:
+        name, _, port_in_host = host.partition(":")
+        if allowed.opens(name, port or port_in_host or client.default_port):
+            return original(client, host, port, *rest, **options)
         client.sock = _MailServer(message_port)
         client.file = client.sock
         return _READY

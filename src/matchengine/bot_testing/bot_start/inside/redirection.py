@@ -20,16 +20,16 @@ from .unencrypted import UnencryptedObject, unencrypted_socket
 
 
 class Redirection:
-    """With a ``message_port`` in its settings, it also leads the hosts of chat services there, unless allowed."""
+    """It also leads the hosts of chat services to the server for messages, unless they are allowed."""
 
     def __init__(self, settings: BotSettings, allowed: AllowedHosts) -> None:
         self._allowed = allowed
-        self._has_messages = bool(settings.message_port)
         is_ipv6 = ":" in settings.venue_host
         self._venue_mark = f"::ffff:{VENUE_MARK}" if is_ipv6 else VENUE_MARK
-        self._servers = {self._venue_mark: (settings.venue_host, settings.venue_port)}
-        if self._has_messages:
-            self._servers[MESSAGES_MARK] = ("127.0.0.1", settings.message_port)
+        self._servers = {
+            self._venue_mark: (settings.venue_host, settings.venue_port),
+            MESSAGES_MARK: ("127.0.0.1", settings.message_port),
+        }
 
     def install(self) -> None:
         """Redirect the rest of the process."""
@@ -50,7 +50,7 @@ class Redirection:
         name = _name_in(host)
         if is_binance(name):
             return self._venue_mark
-        takes_messages = self._has_messages and messenger_at(name) and name not in self._allowed
+        takes_messages = messenger_at(name) and name not in self._allowed
         return MESSAGES_MARK if takes_messages else ""
 
     def _in_place_of(self, host: Any) -> Any:

@@ -10,6 +10,12 @@ from typing import Final, NamedTuple
 SETTINGS_VARIABLE: Final = "MATCHENGINE_BOT"
 #: Is set in the descendants of a process that has the guard.
 CHILD_VARIABLE: Final = "MATCHENGINE_BOT_CHILD"
+#: How the list of what is blocked begins the path of a write.
+WRITE: Final = "a write to"
+UNCONFINED_REMEDY: Final = (
+    "So it could trade at the real Binance, and change real files. "
+    "Take its real keys away, and then give a drill --unconfined."
+)
 _STARTUP_DIRECTORY: Final = str(Path(__file__).with_name("startup"))
 
 
@@ -19,13 +25,22 @@ class BotSettings(NamedTuple):
     venue_host: str
     venue_port: int
     message_port: int = 0
+    own_ports: Sequence[int] = ()
     kept_keys: Sequence[str] = ()
-    allowed_hosts: Sequence[str] = ()
-    only_binance: bool = False
+    allowed: Sequence[str] = ()
+    own_directories: Sequence[str] = ()
+    temporary: str | None = None
+    #: The bot's own directories too.
+    writable: Sequence[str] = ()
+    may_run_other_code: bool = False
     module: str = ""
     blocked_file: str = os.devnull
     #: Each line has an address and its allowed host.
     addresses_file: str = os.devnull
+    #: Each line has a port or a Unix socket that the bot has bound.
+    bound_file: str = os.devnull
+    #: Why the bot must not run.
+    refusal_file: str = os.devnull
 
 
 def with_startup_directory(python_path: str) -> str:
