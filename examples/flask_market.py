@@ -22,7 +22,7 @@ reader = ExchangeReader(NODES, timeout_s=3)
 @app.put("/accounts/<int:account>/orders/<order_id>/<any(buy, sell):side>")
 def place_order(account, order_id, side):
     orders = reader.for_account(account)
-    # A request id is soon forgotten, but the journal still knows the order of a late repeat.
+    # A request id may be forgotten, but the journal still knows the order of a late repeat.
     if not orders.order(cl_ord_id=order_id).ord_status:
         query = request.args
         terms = (query["symbol"], BUY if side == "buy" else SELL, query["quantity"], query["price"])

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from journal import GatheringLog, Journal
 
-from matchengine.replication.contracts.levels import KEY_SHARES, KEYED_COMMANDS, OWNED_KEYS, Levels
+from matchengine.replication.contracts.levels import KEY_SHARES, KEYED_COMMANDS, LASTING_IDS, OWNED_KEYS, Levels
 from matchengine.replication.sessions import (
     SessionCommand,
     SessionLimits,
@@ -16,7 +16,7 @@ from matchengine.replication.sessions import (
     raise_levels_envelope,
 )
 from matchengine.replication.sessions.envelopes import encode_answer, repair_time_envelope
-from matchengine.replication.sessions.keyed import KEPT_NS, KEY_BYTES, IdempotencyKey, second_name, with_key
+from matchengine.replication.sessions.keyed import ID_KEPT_NS, KEPT_NS, KEY_BYTES, IdempotencyKey, second_name, with_key
 
 SECOND = 10**9
 NOON = 1_800_000_000 * SECOND
@@ -217,6 +217,32 @@ def test_a_command_after_a_quiet_time_forgets_only_some_keys_also_in_a_restored_
         counts.append(len(log.machine.first_answers.in_order))
         log.restart()
     assert counts == [5, 3, 3, 4]
+
+
+@pytest.mark.parametrize(
+    ("level", "later_ns", "is_kept"),
+    [(LASTING_IDS, ID_KEPT_NS, True), (LASTING_IDS, ID_KEPT_NS + 1, False), (LASTING_IDS - 1, KEPT_NS + 1, False)],
+)
+def test_a_machines_id_stays_for_a_day_from_its_level_on(level, later_ns, is_kept):
+    log = Owners(level)
+    first = log.send(b"1 buy")
+    for number, at in enumerate((NOON + KEPT_NS + 1, NOON + max(later_ns, 2 * KEPT_NS + 2)), 1):
+        log.send(b"1", name=bytes([number]) * KEY_BYTES, made_ns=at, at=at)
+        log.restart()
+    assert (log.send(b"1 buy", made_ns=at + 1, at=at) == first) == is_kept
+
+
+def test_old_ids_stay_within_their_memory_and_expire_after_a_repair_of_time():
+    log = Owners(LASTING_IDS, SessionLimits(old_ids_bytes=1000))
+    ahead_ns = NOON + 10 * ID_KEPT_NS
+    for number in range(10):
+        at = ahead_ns + number * 2 * KEPT_NS
+        log.send(b"1", name=bytes([number]) * KEY_BYTES, made_ns=at, at=at)
+    assert [kept.name[0] for kept in log.machine.first_answers.old_ids] == [6, 7, 8]
+    log.put(repair_time_envelope(), NOON)
+    at = NOON + ID_KEPT_NS + 1
+    log.send(b"1", made_ns=at, at=at)
+    assert not list(log.machine.first_answers.old_ids)
 
 
 def test_the_keys_in_a_snapshot_share_their_chunks():

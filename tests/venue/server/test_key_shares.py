@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from lone_requests import send_each_request_alone
-from matchengine import BUY, SELL, BusyError, ExchangeClient
+from matchengine import BUY, SELL, BusyError, ExchangeClient, ExchangeReader
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK
@@ -29,6 +29,8 @@ from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.server import exchange_services, id_admission
 
 SMALL = SessionLimits(first_answer_bytes=1000, first_answers_bytes=24_000)
+#: Room for two deposits and about three orders.
+WITH_OLD_IDS = SessionLimits(first_answer_bytes=1000, first_answers_bytes=24_000, old_ids_bytes=4000)
 HEAVY = 7
 LIGHT = 8
 
@@ -38,17 +40,17 @@ class Venue:
 
     def __init__(self, node, backend, gateway, monkeypatch):
         self.node = node
-        self._backend = backend
+        self.backend = backend
         self._gateway = gateway
         self._monkeypatch = monkeypatch
 
     def order(self, request_id):
         self._monkeypatch.setattr(id_admission, "share_holder", lambda: "backend")
-        return self._backend.new_order("ACME", BUY, "1", "5", cl_ord_id=2, account=2, request_id=request_id)
+        return self.backend.new_order("ACME", BUY, "1", "5", cl_ord_id=2, account=2, request_id=request_id)
 
     def rest(self, account):
         """Place an order that rests, without using the memory for ids."""
-        return self._backend.new_order("ACME", BUY, "1", "4", cl_ord_id=9, account=account)
+        return self.backend.new_order("ACME", BUY, "1", "4", cl_ord_id=9, account=account)
 
     def request(self, account, key=None, orders=1):
         return self.send([buy(account)] * orders, key)
@@ -69,6 +71,22 @@ class Venue:
             except AboveShareError as error:
                 return str(error)
         return None
+
+    def wait(self, seconds):
+        """Each entry of the log in memory takes a millisecond."""
+        self.node.engine.log.index += 1000 * seconds
+
+    async def stay_busy_for_an_hour(self):
+        """Web clients send more than the memory for old ids could hold."""
+        for _ in range(30):
+            self.wait(120)
+            await self.request(LIGHT)
+
+    async def deposit(self, request_id):
+        """Deposit 100, and return the balance."""
+        await self.backend.deposit(5, "USD", "100", request_id=request_id)
+        async with ExchangeReader([self.node.served_at], account=5) as reader:
+            return (await reader.balances()).balances[0].free
 
     def metric(self, name):
         return next(metric for metric in self.node.metrics if metric.name == name).read()
@@ -187,6 +205,34 @@ async def test_a_flood_that_continues_at_each_new_leader_displaces_nothing(venue
             assert (await here.request(LIGHT, key))[0].order_id == requested[0].order_id
             await here.order(str(number))
             await here.request(LIGHT)
+
+
+async def test_a_deposit_is_paid_once_after_an_hour_and_a_restart_beside_a_busy_gateway(venue):
+    async with venue(WITH_OLD_IDS) as here:
+        await here.backend.add_asset("USD", decimals=0)
+        assert await here.deposit("pay-1") == "100"
+        order_id = (await here.order("buy-1"))[0].order_id
+        await here.stay_busy_for_an_hour()
+        assert await here.deposit("pay-1") == "100"
+        assert (await here.order("buy-1"))[0].order_id == order_id
+        assert {round(age_s) for age_s in here.metric("request_id_oldest_seconds").values()} == {3600}
+    async with venue(WITH_OLD_IDS, after=here) as restarted:
+        await restarted.stay_busy_for_an_hour()
+        assert await restarted.deposit("pay-1") == "100"
+        assert (await restarted.order("buy-1"))[0].order_id == order_id
+
+
+async def test_old_ids_of_orders_go_before_those_of_deposits(venue):
+    async with venue(WITH_OLD_IDS) as here:
+        await here.backend.add_asset("USD", decimals=0)
+        await here.deposit("pay-1")
+        order_ids = []
+        for number in range(10):
+            order_ids.append((await here.order(str(number)))[0].order_id)
+            here.wait(120)
+        assert (await here.order("8"))[0].order_id == order_ids[8]
+        assert (await here.order("0"))[0].order_id > order_ids[9]
+        assert await here.deposit("pay-1") == "100"
 
 
 async def test_keys_of_gateways_displace_each_other_at_a_test_venue(venue):
@@ -344,7 +390,7 @@ async def test_a_caller_above_its_share_cancels_with_an_id_although_its_orders_a
             (last,) = await asyncio.gather(here.order(str(number)), return_exceptions=True)
         assert isinstance(last, BusyError)
         for _ in range(2):
-            cancelling = here._backend.cancel(9, account=2, request_id="cancel")
+            cancelling = here.backend.cancel(9, account=2, request_id="cancel")
             refused, cancelled = await asyncio.gather(here.order("more"), cancelling, return_exceptions=True)
             assert isinstance(refused, BusyError)
             assert cancelled[0].exec_type == "4"

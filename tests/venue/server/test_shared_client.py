@@ -116,7 +116,8 @@ async def test_no_call_overtakes_one_that_is_packed_again_for_a_new_instrument(w
 
 
 @pytest.mark.parametrize(
-    ("limits", "error"), [({"first_answers_bytes": 1}, BusyError), ({"first_answer_bytes": 100}, TooLargeError)]
+    ("limits", "error"),
+    [({"first_answers_bytes": 1, "old_ids_bytes": 0}, BusyError), ({"first_answer_bytes": 100}, TooLargeError)],
 )
 async def test_a_request_whose_reports_were_not_kept_is_not_executed_again(workers, limits, error):
     async with workers() as (one, other, node):

@@ -11,14 +11,13 @@ from typing import Final
 
 from matchengine.errors import BusyError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, TooLargeError
-from matchengine.replication.sessions.request_table import KEY_BYTES
+from matchengine.replication.sessions.request_table import KEY_BYTES, PRIVATE
 
-#: How long an id is remembered.  Keys are really kept 50 % longer unless memory runs out, to allow for differences
-#: between the clocks of leaders.
+#: How long an id is remembered under any load.  Every key is kept 50 % longer unless memory runs out, to allow for
+#: differences between the clocks of leaders.
 REMEMBERED_S: Final = 60
 _SHOWN: Final = 80
-#: A private key begins with these bytes, followed by a short hash of its identity.
-_PRIVATE: Final = b"\xffown"
+#: A private key has a short hash of its identity after ``PRIVATE``.
 _IDENTITY_BYTES: Final = 3
 
 
@@ -44,10 +43,10 @@ def private_name(identity: str, name: bytes) -> bytes:
 
 def names_for(identity: str, names: list[bytes]) -> list[bytes]:
     """The key names to log for the caller ``identity``.  Names that are private to others lose their mark."""
-    if _PRIVATE not in b"".join(names):  # fast path: no Python loop over the keys of a gateway's batch
+    if PRIVATE not in b"".join(names):  # fast path: no Python loop over the keys of a gateway's batch
         return names
     mark = _mark_of(identity)
-    return [b"\0" + name[1:] if name.startswith(_PRIVATE) and not name.startswith(mark) else name for name in names]
+    return [b"\0" + name[1:] if name.startswith(PRIVATE) and not name.startswith(mark) else name for name in names]
 
 
 def has_request_ids(identity: str, names: list[bytes]) -> bool:
@@ -56,7 +55,7 @@ def has_request_ids(identity: str, names: list[bytes]) -> bool:
 
 
 def _mark_of(identity: str) -> bytes:
-    return _PRIVATE + blake2b(identity.encode(), digest_size=_IDENTITY_BYTES).digest()
+    return PRIVATE + blake2b(identity.encode(), digest_size=_IDENTITY_BYTES).digest()
 
 
 def used_for_another(request_id: str) -> InvalidArgumentError:

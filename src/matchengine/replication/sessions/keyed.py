@@ -18,13 +18,17 @@ is how gateways fetch their answers.  If the first command had no owner, every o
 
 From library level 6 on, the requests in a command's :class:`RequestTable` have keys too.  They share one namespace with
 the keys of whole commands.
+
+A request id has no time of its own, so a late repetition of a forgotten id is executed again.  From library level 10
+on, an id that leaves the cache therefore waits among the :class:`OldIds`.  A gateway's key does not.
 """
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from hashlib import blake2b
-from itertools import filterfalse, repeat
+from itertools import chain, filterfalse, repeat
 from math import inf
 from operator import attrgetter
 from struct import Struct
@@ -42,7 +46,15 @@ from matchengine.replication.sessions.envelopes import (
     answered_at,
     encode_answer,
 )
-from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER, KeyName, RequestTable, Size, parts_of
+from matchengine.replication.sessions.request_table import (
+    KEY_BYTES,
+    NO_OWNER,
+    PRIVATE,
+    KeyName,
+    RequestTable,
+    Size,
+    parts_of,
+)
 from matchengine.replication.sessions.table import SessionLimits
 from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 
@@ -54,6 +66,8 @@ KEY_SIZE: Final = _KEY.size
 #: How long a key is kept, unless the memory limit evicts it sooner.  The web gateway accepts a signature for 61 s, and
 #: sends its commands within another 8 s, so a key outlives every retry of a signed request.
 KEPT_NS: Final = 90 * 10**9
+#: How long a request id is kept, unless the memory for old ids is full.
+ID_KEPT_NS: Final = 24 * 3600 * 10**9
 #: A key's stored request time is at most this far ahead of the log's time.  Otherwise, evicting one key whose time came
 #: from a fast clock would move ``forgotten_ns`` into the future, and all requests would be refused.
 MAX_AHEAD_NS: Final = 10 * 10**9
@@ -100,6 +114,8 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     executed_ns: int
     answer: bytes
     owner: int | None = None
+    #: From library level 10 on: whether this was one of a command's requests, whose answer was too large as a whole.
+    is_split: bool = False
 
     @property
     def names(self) -> Sequence[bytes]:
@@ -141,11 +157,51 @@ class _Span(NamedTuple):
     end_ns: int
 
 
+class OldIds:
+    """The answers to request ids that have left the cache, oldest first.
+
+    Ids of requests in a table, which are orders, come fast, and an order can still be found by its own id.  So these
+    are evicted before the others, which are fundings and the commands of a user's machine.
+    """
+
+    def __init__(self) -> None:
+        self.of_requests: deque[KeptAnswer] = deque()
+        self.of_commands: deque[KeptAnswer] = deque()
+        self._bytes = 0
+
+    def __iter__(self) -> Iterator[KeptAnswer]:
+        return chain(self.of_requests, self.of_commands)
+
+    def queue_for(self, kept: KeptAnswer) -> deque[KeptAnswer]:
+        """The queue in which such an answer waits."""
+        is_request = isinstance(kept, SharedAnswer) or kept.is_split
+        return self.of_requests if is_request else self.of_commands
+
+    def add(self, kept: KeptAnswer) -> None:
+        """Append ``kept`` as the newest answer."""
+        self.queue_for(kept).append(kept)
+        self._bytes += bytes_of(kept)
+
+    def evict(self, now_ns: int, limits: SessionLimits) -> Iterator[KeptAnswer]:
+        """Remove and yield the answers that are too old, and then those that exceed the memory limit."""
+        left = limits.aged_keys_at_once or inf
+        for queue in (self.of_commands, self.of_requests):
+            while queue and left > 0 and now_ns - queue[0].executed_ns > ID_KEPT_NS:
+                left -= len(queue[0].names)
+                yield self._pop(queue)
+        while self._bytes > limits.old_ids_bytes:
+            yield self._pop(self.of_requests or self.of_commands)
+
+    def _pop(self, queue: deque[KeptAnswer]) -> KeptAnswer:
+        self._bytes -= bytes_of(queue[0])
+        return queue.popleft()
+
+
 class FirstAnswers:
     """The deduplication cache: the first answer for each idempotency key.
 
-    ``forgotten_ns`` is the latest request time among the evicted keys, unless :meth:`turn_back` has lowered it.  Only
-    the commands of a ``divisible`` machine can have several requests.
+    ``forgotten_ns`` is the latest request time among the keys that have left ``in_order``, unless :meth:`turn_back` has
+    lowered it.  Only the commands of a ``divisible`` machine can have several requests.
 
     An answer's position is a prefix sum: the number of bytes that were added before it.  Positions differ from node to
     node.  They let a new leader total the size of the recent keys without visiting each key.
@@ -156,6 +212,7 @@ class FirstAnswers:
         self.divisible = divisible
         #: The cached answers, oldest first.
         self.in_order: deque[KeptAnswer] = deque()
+        self.old_ids = OldIds()
         self._by_name: dict[bytes, KeptAnswer] = {}
         self.limits = limits
         self._bytes = 0
@@ -177,6 +234,14 @@ class FirstAnswers:
     def bytes_from(self, position: int) -> int:
         """The total bytes of the cached answers from this position on, including their keys."""
         return min(self._end_position - position, self._bytes)
+
+    def oldest_id_ns(self, queue: deque[KeptAnswer]) -> int | None:
+        """When the oldest id for a queue of ``old_ids`` was executed; None if any such id is among the recent keys."""
+        with suppress(IndexError):  # another thread may evict the last one
+            oldest = (queue or self.in_order)[0]
+            if self._is_id(oldest) and self.old_ids.queue_for(oldest) is queue:
+                return oldest.executed_ns
+        return None
 
     def unknown_among(self, names: Iterable[bytes]) -> list[bytes]:
         """The names under which no answer is kept."""
@@ -241,7 +306,9 @@ class FirstAnswers:
 
     # --- keeping and forgetting ------------------------------------------------------------
 
-    def remember(self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer) -> None:
+    def remember(
+        self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer, *, is_split: bool = False
+    ) -> None:
         """Cache the answer to an executed command, and evict the keys that are too old or exceed the memory limit.
 
         An oversized answer is cached as FORGOTTEN.  From library level 8 on, some old keys may be left for later calls.
@@ -249,7 +316,7 @@ class FirstAnswers:
         # One huge answer, as from an order that sweeps a large book, must not evict everyone else's keys.
         is_large = size_of(answer) > self.limits.first_answer_bytes
         kept = _forgotten(*answered_at(answer)) if is_large else answer
-        self.add(FirstAnswer(key.name, min(key.made_ns, now_ns + MAX_AHEAD_NS), now_ns, whole(kept), owner))
+        self.add(FirstAnswer(key.name, min(key.made_ns, now_ns + MAX_AHEAD_NS), now_ns, whole(kept), owner, is_split))
         self._forget(now_ns)
 
     def remember_all(self, table: RequestTable, now_ns: int, answer: Answer) -> None:
@@ -261,8 +328,9 @@ class FirstAnswers:
             return
         # Too large to cache whole.  Split it, so that only the oversized answers are dropped.
         answers = self._divided(answer, parts_of(table.sizes))
+        is_split = self.limits.old_ids_bytes > 0  # the snapshots of lower levels have no such field
         for name, made_ns, owner, own in zip(table.keys, table.made_times, table.owners, answers, strict=True):
-            self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own)
+            self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own, is_split=is_split)
 
     def add(self, kept: KeptAnswer) -> None:
         """Append ``kept`` as the newest answer; no other cached answer may have any of its key names."""
@@ -273,6 +341,11 @@ class FirstAnswers:
         size_bytes = bytes_of(kept)
         self._bytes += size_bytes
         self._end_position += size_bytes
+
+    def add_old_id(self, kept: KeptAnswer) -> None:
+        """Like :meth:`add`, for an answer that has left the cache."""
+        self.old_ids.add(kept)
+        self._by_name.update(zip(kept.names, repeat(kept)))
 
     def turn_back(self, now_ns: int) -> None:
         """Cap all stored times after a repair has set the log's time back to ``now_ns``.
@@ -285,27 +358,47 @@ class FirstAnswers:
         self._spans.clear()
         self._bytes = 0
         for kept in earlier:
-            made_ns = min(kept.made_ns, now_ns + MAX_AHEAD_NS)
-            self.add(replace(kept, made_ns=made_ns, executed_ns=min(kept.executed_ns, now_ns)))
+            self.add(_not_after(now_ns, kept))
+        old_ids = self.old_ids
+        self.old_ids = OldIds()
+        for kept in old_ids:
+            self.add_old_id(_not_after(now_ns, kept))
 
     def _forget(self, now_ns: int) -> None:
         left = self.limits.aged_keys_at_once or inf
         while self.in_order and (self._is_too_full() or (left > 0 and self._has_aged(now_ns))):
             oldest = self.in_order.popleft()
             left -= len(oldest.names)
-            # A deque of length 0 consumes the iterator in C, which is faster than a Python loop.
-            deque(map(self._by_name.pop, oldest.names), maxlen=0)
             self._bytes -= bytes_of(oldest)
             self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
+            if self._is_id(oldest):
+                self.old_ids.add(oldest)
+                for evicted in self.old_ids.evict(now_ns, self.limits):
+                    self._drop_names(evicted)
+            else:
+                self._drop_names(oldest)
         oldest_position = self._end_position - self._bytes
         while len(self._spans) > 1 and self._spans[1].position <= oldest_position:
             self._spans.popleft()
+
+    def _drop_names(self, kept: KeptAnswer) -> None:
+        # A deque of length 0 consumes the iterator in C, which is faster than a Python loop.
+        deque(map(self._by_name.pop, kept.names), maxlen=0)
+
+    def _is_id(self, kept: KeptAnswer) -> bool:
+        """Only a divisible machine has gateways.  A client's table of ids begins with a row that has no id."""
+        return self.divisible is None or kept.names[-1].startswith(PRIVATE)
 
     def _is_too_full(self) -> bool:
         return self._bytes > self.limits.first_answers_bytes
 
     def _has_aged(self, now_ns: int) -> bool:
         return now_ns - self.in_order[0].executed_ns > KEPT_NS
+
+
+def _not_after(now_ns: int, kept: KeptAnswer) -> KeptAnswer:
+    made_ns = min(kept.made_ns, now_ns + MAX_AHEAD_NS)
+    return replace(kept, made_ns=made_ns, executed_ns=min(kept.executed_ns, now_ns))
 
 
 def _owner(number: int) -> int | None:

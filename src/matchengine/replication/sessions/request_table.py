@@ -31,6 +31,8 @@ from matchengine.util.decoded_types import prepared
 #: The bit in ``acknowledged`` that marks a command with a request table.  No real acknowledgement is this large.
 TABLED: Final = 1 << 61
 KEY_BYTES: Final = 16
+#: The key of a request id at an exchange begins with these bytes, and a gateway's key does not.
+PRIVATE: Final = b"\xffown"
 NO_DEADLINE: Final = LAST_STAMP
 NO_OWNER: Final = -1
 MAX_REQUESTS: Final = 4096

@@ -1,14 +1,14 @@
 """The bytes of a session machine's snapshot: the session table, then the inner machine's chunks, in frames."""
 
 from collections import deque
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from struct import Struct
 from typing import Final
 
 import msgspec
 
-from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, SUCCESSION, Levels
+from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, LASTING_IDS, SUCCESSION, Levels
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
 from matchengine.replication.sessions.envelopes import ANSWER, LEVELS, MAX_SESSION_ID
 from matchengine.replication.sessions.keyed import FirstAnswer, FirstAnswers, KeptAnswer, SharedAnswer
@@ -28,6 +28,8 @@ _FRAME_FIRST_ANSWER: Final = 6
 _FRAME_SHARED_ANSWER: Final = 7
 #: Only after a recovery, from library level 9 on.
 _FRAME_LINEAGE: Final = 8
+#: From library level 10 on: the answers after this empty frame are those of old request ids.
+_FRAME_OLD_IDS: Final = 9
 _MAX_FRAME: Final = 64 * 1024 * 1024
 #: At feature level 0.0, snapshots keep the format from before feature levels, so that older versions can read them.
 _MAGIC: Final = b"MESS\x01"
@@ -70,7 +72,8 @@ def snapshot_chunks(
     if lineage.predecessors:
         head += _frame(_FRAME_LINEAGE, msgspec.msgpack.encode(lineage))
     endings = list(table.endings.values()) if isinstance(table, BoundedTable) else []
-    return _frames(head, endings, list(_frozen_sessions(table)), list(first_answers.in_order), inner)
+    answers = _chunks_of_keys(list(first_answers.in_order), list(first_answers.old_ids))
+    return _frames(head, endings, list(_frozen_sessions(table)), answers, inner)
 
 
 class SessionSnapshotReader:
@@ -99,13 +102,23 @@ class SessionSnapshotReader:
             self.lineage = _read_lineage(body, self.lineage.identity)
             kind, body = _next_frame(self._reader)
         kind, body = _read_sessions(self._reader, table, kind, body)
-        while has_keys and kind in (_FRAME_FIRST_ANSWER, _FRAME_SHARED_ANSWER):
-            _read_kept_answer(kind, body, first_answers)
-            kind, body = _next_frame(self._reader)
+        if has_keys:
+            kind, body = self._read_answers(first_answers, first_answers.add, kind, body)
+        if kind == _FRAME_OLD_IDS and self.levels.library >= LASTING_IDS:
+            kind, body = self._read_answers(first_answers, first_answers.add_old_id, *_next_frame(self._reader))
         inner = _inner_chunks(self._reader, (kind, body))
         yield inner
         deque(inner, maxlen=0)  # the inner machine may have left chunks unread, which must be valid as well
         self._reader.require_end()
+
+    def _read_answers(
+        self, first_answers: FirstAnswers, add: Callable[[KeptAnswer], None], kind: int, body: bytes
+    ) -> tuple[int, bytes]:
+        """Add the answers that begin with the given frame; returns the first frame after them."""
+        while kind in (_FRAME_FIRST_ANSWER, _FRAME_SHARED_ANSWER):
+            add(_read_kept_answer(kind, body, first_answers))
+            kind, body = _next_frame(self._reader)
+        return kind, body
 
 
 def _frozen_sessions(table: SessionTable) -> Iterator[tuple[_SessionRecord | _BoundedRecord, _Held]]:
@@ -147,7 +160,7 @@ def _frames(
     head: bytes,
     endings: list[Ending],
     sessions: list[tuple[_SessionRecord | _BoundedRecord, _Held]],
-    first_answers: list[KeptAnswer],
+    first_answers: Iterator[bytes],
     inner: Iterator[bytes],
 ) -> Iterator[bytes]:
     yield head
@@ -158,11 +171,18 @@ def _frames(
         for sequence, answer in answers:
             for piece in pieces(answer, CHUNK_BYTES):
                 yield _frame(_FRAME_ANSWER, _U64.pack(sequence) + piece)
-    yield from _chunks_of_answers(first_answers)
+    yield from first_answers
     for chunk in inner:
         for piece in pieces(chunk, CHUNK_BYTES):
             yield _frame(_FRAME_INNER, piece)
     yield _frame(_FRAME_END, b"")
+
+
+def _chunks_of_keys(recent: list[KeptAnswer], old_ids: list[KeptAnswer]) -> Iterator[bytes]:
+    yield from _chunks_of_answers(recent)
+    if old_ids:
+        yield _frame(_FRAME_OLD_IDS, b"")
+        yield from _chunks_of_answers(old_ids)
 
 
 def _chunks_of_answers(first_answers: list[KeptAnswer]) -> Iterator[bytes]:
@@ -181,8 +201,10 @@ def _frame_of_answer(kept: KeptAnswer) -> bytes:
     if isinstance(kept, SharedAnswer):
         return _frame(_FRAME_SHARED_ANSWER, msgspec.msgpack.encode(kept))
     fields = msgspec.structs.astuple(kept)
-    # Omit a missing owner, because the record of library level 4 has no such field.
-    return _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields[:-1] if kept.owner is None else fields))
+    # Omit the last fields if they have their defaults, because the records of lower levels lack them.
+    if not kept.is_split:
+        fields = fields[:-2] if kept.owner is None else fields[:-1]
+    return _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields))
 
 
 def _next_frame(reader: ChunkReader) -> tuple[int, bytes]:
@@ -226,12 +248,12 @@ def _read_ending(body: bytes, table: BoundedTable) -> None:
     table.note(ending)
 
 
-def _read_kept_answer(kind: int, body: bytes, first_answers: FirstAnswers) -> None:
+def _read_kept_answer(kind: int, body: bytes, first_answers: FirstAnswers) -> KeptAnswer:
     kept = _decoded(body, FirstAnswer) if kind == _FRAME_FIRST_ANSWER else _read_shared_answer(body, first_answers)
     is_valid = _are_numbers((kept.made_ns, kept.executed_ns)) and not _has_no_header(kept.answer)
     if not is_valid or not first_answers.are_unknown(kept.names):
         raise ValueError("snapshot: an idempotency key appears twice, has a time out of bounds, or has no answer")
-    first_answers.add(kept)
+    return kept
 
 
 def _read_shared_answer(body: bytes, first_answers: FirstAnswers) -> SharedAnswer:

@@ -4,7 +4,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.replication.contracts.levels import KEY_SHARES, SESSION_RULES
+from matchengine.replication.contracts.levels import KEY_SHARES, LASTING_IDS, SESSION_RULES
 from matchengine.replication.sessions.envelopes import SESSION_OK, SessionStatus
 from matchengine.util.answers import Answer, size_of
 
@@ -34,6 +34,8 @@ class SessionLimits(msgspec.Struct, frozen=True):
     #: From level 8 on: the eviction of expired keys, which runs whenever an answer is cached, stops after this many
     #: keys.  None for no limit.
     aged_keys_at_once: int | None = None
+    #: From level 10 on: the further bytes for request ids that are older than all other keys.
+    old_ids_bytes: int = 0
 
     @property
     def allowance(self) -> int:
@@ -54,10 +56,13 @@ LIMITS: Final = (SessionLimits(), SessionLimits(answer_bytes=512 * 1024 * 1024))
 _WITH_KEY_SHARES: Final = msgspec.structs.replace(
     LIMITS[SESSION_RULES], first_answers_bytes=256 * 1024 * 1024, aged_keys_at_once=4096
 )
+_WITH_LASTING_IDS: Final = msgspec.structs.replace(_WITH_KEY_SHARES, old_ids_bytes=32 * 1024 * 1024)
 
 
 def limits_at(library_level: int) -> SessionLimits:
     """The limits of a library level."""
+    if library_level >= LASTING_IDS:
+        return _WITH_LASTING_IDS
     if library_level >= KEY_SHARES:
         return _WITH_KEY_SHARES
     return LIMITS[min(library_level, SESSION_RULES)]

@@ -19,7 +19,7 @@ from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.commands.session_client import SessionClient
-from matchengine.replication.ingress.request_ids import REMEMBERED_S, above_share, used_for_another
+from matchengine.replication.ingress.request_ids import above_share, used_for_another
 from matchengine.replication.transport.grpc_endpoints import MAX_REQUEST_BYTES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
@@ -358,7 +358,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
             )
         hint = _timeout_hint_for(request)
         if request.request_id:
-            hint = f"the money may still move; repeat the call with its request_id within {REMEMBERED_S} s"
+            hint = "the money may still move; repeat the call with its request_id"
         method = "FundConsumingInvalid" if consume_invalid else "FundWithOptions"
         response = await self._unary_call(method, request, hint)
         if response.request_id_reused:
