@@ -174,7 +174,7 @@ def write(folder):
                 if lines is IN_THE_SNAPSHOT:
                     must(exchange.run("raftadmin @ snapshot"))
             if engine == "matchengine":
-                must(exchange.call("backup exchange.backup"))
+                must(exchange.call("backup exchange.backup --no-journal"))
                 must(exchange.call("archive ACME STEPS --dir archive --books --account 2 --once"))
                 keys = [must(exchange.run(f"access key {account} --json")).last for account in (1, 2, 3)]
                 must(exchange.run(f"access revoke-key {keys[2]['apiKey']}"))

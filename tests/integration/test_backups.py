@@ -42,9 +42,11 @@ def shell(tmp_path):
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0
-    nightly, with_journal, drill = (block.text for block in run_by(__file__, "docs/guides/backups.md"))
-    shell(nightly, {"127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053": node.address})
-    assert "its journal is complete\n" in shell(f"export MATCHENGINE_ADDRESSES={node.address}\n{with_journal}", {})
+    nightly, without_journal, drill = (block.text for block in run_by(__file__, "docs/guides/backups.md"))
+    assert "its journal is complete\n" in shell(
+        nightly, {"127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053": node.address}
+    )
+    assert "journal" not in shell(f"export MATCHENGINE_ADDRESSES={node.address}\n{without_journal}", {})
     (address,) = free_addresses(1)
     assert "ACME" in shell(f"export MATCHENGINE_TLS=certs/root\n{drill}", {"127.0.0.1:50099": address})
     assert not (tmp_path / "drill").exists()

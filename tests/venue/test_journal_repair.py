@@ -504,24 +504,24 @@ async def test_a_node_stops_when_it_cannot_write_its_journal_and_loses_nothing(v
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("options", [["--journal"], []])
+@pytest.mark.parametrize("options", [[], ["--no-journal"]])
 async def test_a_restored_cluster_has_the_journal_of_its_backup_or_says_from_when_it_is_complete(venue, options):
     old, file = await venue.start("a"), venue.directory / "backup"
     await venue.trade()
     saved = await asyncio.to_thread(run_process, "backup", file, *options, "--addresses", old.config.address)
     assert saved.code == 0, saved.err
-    assert file.read_bytes().startswith(b'{"format":"matchengine backup %d"' % (1 + len(options)))
+    assert file.read_bytes().startswith(b'{"format":"matchengine backup %d"' % (2 - len(options)))
     assert sorted(each.name for each in venue.directory.iterdir()) == ["a", "backup"]
     await venue.trade()
     await old.stop()
     (address,) = free_addresses(1)
     made = run_here("restore", file, "--id", "c", "--address", address, "--data-dir", venue.directory / "c")
-    assert ("its journal is complete\n" if options else "its journal is complete since 20") in made.out
+    assert ("its journal is complete since 20" if options else "its journal is complete\n") in made.out
     await leads(await venue.start("c", address=address, timing=ALONE))
     venue.trades = 2
     await venue.trade(1, "c")
     await venue.repaired("c")
-    if options:
+    if not options:
         await venue.has_everything("c")
         return
     assert (await venue.trade_ids("c"))[0] == [3]

@@ -11,6 +11,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Annotated, BinaryIO, Final
 
+import grpc
 import msgspec
 from cyclopts import Parameter, Token
 from rich.console import Console
@@ -45,7 +46,7 @@ from matchengine.store.restoring import fence_off_old_cluster
 from matchengine.util.printable import printable
 from matchengine.util.shielding import shield
 from matchengine.util.system import command_line
-from matchengine.v1.journal_pb2 import JournalStatus
+from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.journal.journal import Journal
@@ -58,6 +59,7 @@ _HASH_DIGITS: Final = 8
 #: Rounds over all nodes that bring nothing of the journal, and the pause behind each.
 _FRUITLESS_ROUNDS: Final = 3
 _PAUSE_S: Final = 1.0
+_STATUS_S: Final = 30.0
 
 
 def _parse_file(_type: object, tokens: Sequence[Token]) -> Path:
@@ -75,7 +77,7 @@ def backup(
     file: _File,
     /,
     *,
-    journal: Annotated[bool, Parameter(negative="")] = False,
+    journal: bool | None = None,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
@@ -92,9 +94,10 @@ def backup(
         The file to create, or `-` for standard output. A backup contains the ids of open sessions, so only the file's
         owner may read it.
     journal
-        Also save the journal (all past orders, executions and trades) up to the same log entry. If no reachable node
-        has some of the entries, the backup is still written and can be restored, but the exit code is 4 unless
-        `matchengine cluster accept-loss` has accepted their loss.
+        The backup has the journal (all past orders, executions and trades) up to the same log entry, if the cluster
+        keeps one on disk. `--no-journal` leaves it out. If no reachable node has some of the entries, the backup is
+        still written and can be restored, but the exit code is 4 unless `matchengine cluster accept-loss` has accepted
+        their loss.
 
     """
     known, cluster = parse_addresses(addresses), ClusterIdentity()
@@ -102,10 +105,12 @@ def backup(
     kept: JournalStatus | None = None
 
     def fill(output: BinaryIO) -> None:
-        nonlocal header, kept
+        nonlocal header, kept, journal
         # In memory, because the first line has the size of the state, and a node does not wait for a slow reader.
         with BytesIO() as plain:
             header = run(_fetch_state(known, Channels(tls, cluster=cluster), plain))
+            if journal is None:
+                journal = run(_has_journal(known, Channels(tls, cluster=cluster)))
             if not journal:
                 output.write(plain.getvalue())
                 return
@@ -164,6 +169,21 @@ async def _fetch_state(addresses: tuple[str, ...], channels: Channels, file: Bin
     return fetched.header
 
 
+async def _has_journal(addresses: tuple[str, ...], channels: Channels) -> bool:
+    """Whether a node may have a journal on its disk.  In doubt, a backup should fail rather than lose the history."""
+    try:
+        for address in await backup_sources(Admin(channels), addresses):
+            try:
+                status = await JournalStub(channels.get(address)).Status(JournalStatusRequest(), timeout=_STATUS_S)
+            except grpc.aio.AioRpcError as error:
+                return error.code() is not grpc.StatusCode.UNIMPLEMENTED
+            if status.is_on_disk:
+                return True
+        return False
+    finally:
+        await channels.close()
+
+
 async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, journal: Journal, index: int) -> JournalStatus:
     """Fill an empty journal up to ``index``, as a node repairs one in which all these entries are missing."""
     journal.stand_at(index, time.time_ns())
@@ -216,8 +236,8 @@ def restore(
     Start the node with `matchengine node` and the same options, and add the other nodes with `matchengine member add`.
 
     Open orders, order ids and sequence numbers continue from the backup, and client sessions are closed. Past orders
-    and trades are restored only if the backup was made with `--journal`. The new cluster has a new identity, so clients
-    of the old cluster receive an error and must be restarted.
+    and trades are restored unless the backup was made with `--no-journal`. The new cluster has a new identity, so
+    clients of the old cluster receive an error and must be restarted.
 
     When a key-value store is restored, its locks are released, and its revisions and fencing tokens continue above
     those of the old cluster. Start the store's node with your own program. To restore a backup of your own state

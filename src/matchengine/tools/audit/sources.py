@@ -180,7 +180,7 @@ def _of_backup(path: Path, copy: Path, on_damage: Callable[[str], None]) -> Sour
     header = read_header(path)
     if header.state_bytes is msgspec.UNSET:
         raise ValueError(
-            f"{path}: the backup has no journal; `matchengine backup --journal` makes a backup that includes it"
+            f"{path}: the backup has no journal; make one without --no-journal, of nodes that keep a journal"
         )
     unpack_files(path, copy, lambda _done, _total: None)
     journal = Journal.open(
