@@ -201,3 +201,30 @@ def test_root_may_lend_a_read_only_file_to_a_group(tmp_path):
     os.chown(path, 1, 0)
     with pytest.raises(RefusedError, match="others may read"):
         read_keys(path)
+
+
+@pytest.mark.parametrize(
+    ("field", "cause"),
+    [
+        ('"secret": ""', "has no secret, or a blank one"),
+        ('"secret": " \\n"', "has no secret, or a blank one"),
+        ('"secret": "", "public_key": ""', "has no secret, or a blank one"),
+        ('"secret": "s", "note": ' + "[" * 5_000_000 + "]" * 5_000_000, "nested too deeply"),
+    ],
+    ids=["empty", "blank", "both empty", "deep"],
+)
+def test_a_bad_record_is_refused_and_opens_no_door(tmp_path, field, cause):
+    path = tmp_path / "keys"
+    path.touch(0o600)
+    path.write_text(f'[{{"key": "k", "account": 1, {field}}}]')
+    with pytest.raises(RefusedError, match=cause):
+        read_keys(path)
+    assert KeyFile(path).find("k") is None
+
+
+def test_a_huge_file_is_refused_unread(tmp_path):
+    path = tmp_path / "keys"
+    path.touch(0o600)
+    os.truncate(path, 6 * 2**30)
+    with pytest.raises(RefusedError, match="more than 512 MiB"):
+        read_keys(path)

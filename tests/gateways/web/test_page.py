@@ -73,6 +73,7 @@ async def open_a_market(operator, relay):
     await has(operator, "dialog[open]", "Not done: amount")
     await operator.locator("dialog[open] [name=amount]").fill("1000")
     await has(operator, "#nodes tr", "leader")  # with the nodes, the page hears that it may repeat requests
+    await has(operator, "#nodes tr", "MiB")
     relay.lose_an_answer()
     await operator.keyboard.press("Enter")
     await has(operator, "#notice", "nothing moves: deposited 1000 USDT in account 7")

@@ -410,3 +410,15 @@ async def test_a_fix_client_that_shows_no_trader_needs_no_grant(
         async with fix_client(market, listener if has_certificate else "", name) as client:
             client.order("a", 1, "1", "50")
             assert [each.get(150) for each in await asyncio.to_thread(client.expect, 1)] == ["0"]
+
+
+async def test_only_an_operator_learns_where_the_nodes_are(certificates, tmp_path):
+    async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path) as web:
+        teacher = issue_key(tmp_path / "keys", operator="teacher")
+        [node] = (await web.by_path("GET", "/operator/nodes", teacher))["nodes"]
+        assert node.keys() == {"id", "address", "residentBytes", "syncMicroseconds"}
+        assert "nodes" not in await web.by_path("GET", "/operator/nodes", None)
+        async with connect(f"ws://{web.address}/cluster") as visitor:
+            told = await visitor.recv()
+        assert json.loads(told)["nodes"][0].keys() == {"id", "role", "term", "applied", "lag", "stateHash"}
+        assert node["address"] not in told

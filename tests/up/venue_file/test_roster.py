@@ -5,6 +5,7 @@ import csv
 import pytest
 
 from matchengine import BUY, SELL, InputError, RefusedError
+from matchengine.gateways.web.server.keys import read_keys
 from matchengine.testing import Venue
 from matchengine.up.venue_file.roster import read_roster
 
@@ -81,15 +82,17 @@ def handed_out(directory, roster):
 
 
 @pytest.mark.ci
-def test_people_keep_their_accounts_and_keys_whatever_becomes_of_the_roster(tmp_path):
+def test_people_keep_their_accounts_and_have_a_key_while_they_are_in_the_roster(tmp_path):
     first = handed_out(tmp_path, "name\nZoë Müller\n李明\n")
     assert [*first] == ["Zoë Müller", "李明", "student03", "student04"], "and no operator"
     second = handed_out(tmp_path, "name\n=Ann\n李明\n")
-    assert (second["'=Ann"], second["李明"], second["Zoë Müller"]) == (
-        first["student03"],
-        first["李明"],
-        first["Zoë Müller"],
-    )
+    assert (second["'=Ann"], second["李明"]) == (first["student03"], first["李明"])
+    assert "Zoë Müller" not in second
+    assert 1 not in {each.account for each in read_keys(tmp_path / "data/web-keys.json")}
+    assert "Zoë Müller" not in handed_out(tmp_path, "name\n=Ann\n李明\n")
+    account, key = handed_out(tmp_path, "name\n=Ann\n李明\nZoë Müller\n")["Zoë Müller"]
+    assert account == 1
+    assert key != first["Zoë Müller"][1]
     with pytest.raises(RefusedError, match="Bob cannot get account 1 of Zoë Müller"):
         handed_out(tmp_path, "name,account\nBob,1\n")
 

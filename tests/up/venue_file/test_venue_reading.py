@@ -126,6 +126,10 @@ def test_files_that_are_no_venue(path):
     assert "line 8" in mistake_in(path, HEAD + "lot = 1\nlot = 2\n")
     assert "(at line 7, column 7); that is LEFT DOUBLE QUOTATION MARK" in mistake_in(path, HEAD + "lot = “1”")
     assert mistake_in(path, "[accounts.Zoë]").endswith("E WITH DIAERESIS, and only ASCII can stand there")
+    for deep in ("a." * 900 + "b = 1", "[" + "a." * 900 + "b]", "a = " + "[" * 200 + "]" * 200):
+        assert mistake_in(path, deep) == "its keys, tables and lists are nested more than 32 deep"
+    for deeper in ("a." * 5000 + "b = 1", "[" + "a." * 20_000 + "b]"):
+        assert mistake_in(path, deeper)
     assert mistake_in(path, "#" * 1_000_001).startswith("has more than 1,000,000 characters")
     assets = "".join(f"assets.A{n}.decimals = 0\naccounts.s.funds.A{n} = 1\n" for n in range(5))
     assert "at most 4000 amounts" in mistake_in(path, assets + "accounts.s.number = 1\naccounts.s.count = 820")

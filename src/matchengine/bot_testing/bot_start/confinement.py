@@ -192,7 +192,7 @@ class Confinement:
                 with suppress(psutil.Error, OSError):
                     for each in process.net_connections("all"):
                         is_tcp_server = each.status == psutil.CONN_LISTEN
-                        if each.laddr and (is_tcp_server or each.status == psutil.CONN_NONE):
+                        if is_tcp_server or each.status == psutil.CONN_NONE:
                             # A Unix socket has a path in place of a host and a port.
                             yield getattr(each.laddr, "port", str(each.laddr)), is_tcp_server
 

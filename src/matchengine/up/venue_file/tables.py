@@ -23,6 +23,8 @@ _AFTER_FIELD: Final = re.compile(r":? (?:= )?|$")
 
 #: The keys that lead from the top of a file to a value.
 type _Place = tuple[str, ...]
+#: Far more than any setting has.
+_MAX_DEPTH: Final = 32
 
 
 class TomlSource(NamedTuple):
@@ -44,9 +46,17 @@ def read_source(path: Path, text: str | None = None) -> TomlSource:
             f"{path}: has more than {MAX_CHARACTERS:,} characters; use `count` to declare many accounts in one table"
         )
     try:
-        return TomlSource(path, text, tomllib.loads(text))
+        values = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         raise InputError(f"{path}: not TOML: {error}{_foreign_character(text, str(error))}") from None
+    if _is_deeper_than(_MAX_DEPTH, values):
+        raise InputError(f"{path}: its keys, tables and lists are nested more than {_MAX_DEPTH} deep")
+    return TomlSource(path, text, values)
+
+
+def _is_deeper_than(depth: int, value: object) -> bool:
+    inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return depth < 0 or any(_is_deeper_than(depth - 1, each) for each in inner)
 
 
 def _foreign_character(text: str, error: str) -> str:

@@ -87,6 +87,11 @@ def _account(call: Call, name: str = "account", default: int | None = None) -> i
 # --- reads ---------------------------------------------------------------------------------
 
 
+async def nodes(desk: Desk, _call: Call) -> dict[str, Any]:
+    """Each node's address, memory and disk time."""
+    return {"nodes": await desk.cluster.for_operators()}
+
+
 async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
     """A page of the accounts that have a balance, a key, or a grant for themselves; and what a deposit needs."""
     first = _account(call, "fromAccount", 0)
@@ -436,6 +441,7 @@ def _operation(method: str, path: str, handle: Callable[[Desk, Call], Awaitable[
 
 OPERATOR_OPERATIONS: Final[Sequence[ApiOperation[Desk]]] = (
     _operation("GET", "accounts", accounts),
+    _operation("GET", "nodes", nodes),
     _operation("GET", "trades", trades),
     _operation("GET", "actions", actions),
     _operation("POST", "asset", add_asset),

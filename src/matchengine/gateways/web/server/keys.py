@@ -32,6 +32,8 @@ logger = logging.getLogger(__name__)
 _VERSION: Final = 3
 #: What a header of HTTP can carry.
 _KEY: Final = re.compile(r"[!-~]{1,256}")
+#: Enough for a million keys.
+_MAX_BYTES: Final = 512 * 2**20
 _REVOKED: Final = "revoked"
 #: The files beside the key file have no secrets, and a gateway has to read them also if root has made them.
 BESIDE_MODE: Final = 0o644
@@ -79,8 +81,8 @@ class _Record(msgspec.Struct, kw_only=True):
 
     def api_key(self) -> ApiKey:
         """The key; ValueError if nothing can sign for it, or if it is nobody's."""
-        if self.secret is UNSET and not self.public_key:
-            raise ValueError(f"the API key that begins with {self.key[:8]!r} has no secret")
+        if not (self.secret or self.public_key or "").strip():
+            raise ValueError(f"the API key that begins with {self.key[:8]!r} has no secret, or a blank one")
         key = partial(ApiKey, self.key, self.secret or "", public_key=self.public_key or "")
         if self.operator:
             return key(operator=self.operator)
@@ -174,6 +176,8 @@ def read_keys(path: Path) -> list[ApiKey]:
                     f"{path}: others may read the secrets; run chmod 600 {path}, "
                     "or if that changes nothing, move the file to a file system that keeps modes"
                 )
+            if os.fstat(file.fileno()).st_size > _MAX_BYTES:
+                raise ValueError(f"it has more than {_MAX_BYTES // 2**20} MiB")
             text = decode_text(file.read())
         heads = msgspec.json.decode(text, type=prepared(list[_Head]))
         version = max((head.version for head in heads), default=1)
@@ -186,6 +190,8 @@ def read_keys(path: Path) -> list[ApiKey]:
         return []
     except (ValueError, msgspec.DecodeError) as error:
         raise RefusedError(f"{path}: this is not a file of keys: {error}") from None
+    except RecursionError:
+        raise RefusedError(f"{path}: this is not a file of keys: its values are nested too deeply") from None
 
 
 def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str = "", operator: str = "") -> ApiKey:
@@ -212,6 +218,8 @@ def check_key(key: ApiKey) -> None:
         raise ValueError("key: an API key has 1 to 256 visible ASCII characters")
     if bool(key.secret) == bool(key.public_key):
         raise ValueError("key: it needs either a secret or a public key")
+    if key.secret.isspace():
+        raise ValueError("key: its secret is blank")
     if key.operator and (key.account or key.trader):
         raise ValueError(f"key: that of the operator {key.operator[:40]!r} can have neither an account nor a trader")
     if name := key.operator or key.trader:

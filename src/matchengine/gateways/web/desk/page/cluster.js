@@ -3,21 +3,35 @@
 import { Socket } from "./api.js";
 import { byId, element, timeOf } from "./dom.js";
 import { Source } from "./freshness.js";
+import { Poll } from "./poll.js";
 import { showRates } from "./rates.js";
 import { Table } from "./table.js";
 
 const LEADERS = 8;
+const DETAILS_MS = 5000;
 
 const source = new Source("cluster-panel");
-const table = new Table("nodes", {
-  Node: ({ id, address }) => element("span", { title: id || address }, id || address),
+const COLUMNS = {
+  Node: ({ id, address }) => element("span", { title: address ?? id }, id || address || "unknown"),
   Role: ({ role }) => (role === "no answer" ? ["does not answer", "gone"] : [role, role === "leader" ? "leads" : ""]),
   Term: ({ term }) => term || "",
   Behind: ({ lag }) => (Number.isInteger(lag) ? `${lag} ${lag === 1 ? "entry" : "entries"}` : ""),
+  State: state,
+};
+const OPERATORS_COLUMNS = {
   Sync: ({ syncMicroseconds }) => (syncMicroseconds ? `${(syncMicroseconds / 1000).toFixed(1)} ms` : ""),
   Memory: ({ residentBytes }) => (residentBytes ? `${Math.round(residentBytes / 2 ** 20)} MiB` : ""),
-  State: state,
-});
+};
+let table = new Table("nodes", COLUMNS);
+/** What only an operator may know of each node. */
+let details = [];
+
+/** Also show each node's address, memory and disk time. */
+export function showNodesToOperator(signer) {
+  table = new Table("nodes", { ...COLUMNS, ...OPERATORS_COLUMNS });
+  const read = async () => ({ nodes: details } = await signer.read("/operator/nodes"));
+  new Poll(read, DETAILS_MS, source);
+}
 
 export function watchCluster() {
   let socket = null;
@@ -43,7 +57,8 @@ function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {
   byId("health").textContent = leader
     ? `${mayFail ? `${mayFail} more` : "No"} ${mayFail > 1 ? "nodes" : "node"} may fail.`
     : "There is no leader. Orders wait.";
-  table.show(nodes.map((node) => ({ ...node, agree, hashIndex })));
+  const detailsOf = (node, place) => (details[place]?.id === node.id ? details[place] : {});
+  table.show(nodes.map((node, place) => ({ ...detailsOf(node, place), ...node, agree, hashIndex })));
   const now = Date.now();
   const shown = leaders.slice(-LEADERS);
   byId("leaders").replaceChildren(...shown.map((each, place) => term(each, shown[place + 1]?.since ?? now)));

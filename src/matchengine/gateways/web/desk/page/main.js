@@ -1,7 +1,7 @@
 // Begins everything, chooses the market and the view, and has the keys.
 
 import { get } from "./api.js";
-import { watchCluster } from "./cluster.js";
+import { showNodesToOperator, watchCluster } from "./cluster.js";
 import { byId, setMarketTime, setOptions, setText } from "./dom.js";
 import { dismiss } from "./forms.js";
 import { Source, tell } from "./freshness.js";
@@ -96,6 +96,7 @@ const listing = new Poll(readMarkets, MARKETS_MS, new Source("markets-panel"));
 offerLogin((signer, role) => {
   if (role === "trader") trader = new Trader(signer, market.book, market.chart);
   else operator = new Operator(signer, listing);
+  if (operator) showNodesToOperator(signer);
   showView(trader ? "market" : "operator");
   show();
 });
