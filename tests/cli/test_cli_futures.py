@@ -16,6 +16,7 @@ OPENING = [
     (f"futures add P --asset USDT --fund-account 9 --tick 1 --lot 0.01 {TERMS}", "P 1 0.01 USDT 0.00010000"),
     ("futures list P", "90000.00 10 10000 48.00"),
     ("futures exempt 2", "exempt from margin: account 2"),
+    ("futures mark P 50000", "50000.00000000 (pinned)"),
     ("submit P sell 5 50000 --account 2", "new"),
     ("deposit 1 USDT 5000", "deposited"),
     ("futures transfer 1100", "transfer 1100.00 USDT futures wallet 1100.00"),
@@ -54,7 +55,7 @@ ENDING = [
     ("futures mark P 45900", "45900.00000000 (pinned)"),
     ("orders --past", "triggered stop 46000, close position, by mark"),
     ("futures mark P 45100", "45100.00000000 (pinned)"),
-    ("futures mark P last", "50000 50000.00000000 -0.00030000"),
+    ("futures mark P last", "50000 45100.00000000 -0.00030000"),
     ("executions --all", "futures transfer -1100.00 USDT free 3900.00"),
     ("executions --all", "liquidation position 0.00, realised -490.00, wallet 507.50"),
     ("executions --all", "insurance clear -10.00 USDT futures wallet 497.50"),
@@ -81,7 +82,7 @@ def test_a_position_is_opened_examined_and_liquidated():
                 done = run(command)
                 assert done.code == code and shown in words_in(done.err if code else done.out), done.out + done.err
         listing = run("futures add Q --asset USDT --fund-account 9 --tick 1 --lot 1")
-        assert "traders can move it" in listing.err and "`matchengine futures mark Q PRICE` pins it" in listing.err
+        assert "no position can be opened" in listing.err and "`matchengine futures mark Q PRICE` pins it" in listing.err
         assert run("futures wallet --json").last["wallet"] == "497.50"
         *_, last = csv.DictReader(run("futures history --csv").out.splitlines())
         assert (last["kind"], last["amount"], last["wallet"]) == ("insurance_clear", "-10.00", "497.50")

@@ -18,6 +18,7 @@ def open_position(address):
         maker.list_contract(CONTRACT, "0.1", "0.001", asset="USDT", fund_account=FUND, fee_account=FEES)
         # A test that runs at a funding time pays nothing.
         maker.set_funding_rate(CONTRACT, "0")
+        maker.set_mark(CONTRACT, "50000")
         maker.set_exempt([MAKER])
         maker.new_order(CONTRACT, SELL, "0.1", "50000", cl_ord_id=1)
         maker.deposit(TRADER, "USDT", "1500")
@@ -33,6 +34,7 @@ def open_position(address):
 def lose_position(address):
     """The trader sells 0.04 at 51,000, gets a margin call, and is liquidated before the stop triggers."""
     with ExchangeClient(address, account=MAKER) as maker, ExchangeClient(address, account=TRADER) as trader:
+        maker.set_mark(CONTRACT, "51000")
         maker.new_order(CONTRACT, BUY, "0.04", "51000", cl_ord_id=2)
         trader.market_order(CONTRACT, SELL, "0.04", cl_ord_id="profit", reduce_only=True)
         maker.set_mark(CONTRACT, "45200")

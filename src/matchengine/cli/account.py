@@ -67,8 +67,7 @@ def set_(
     max_order_amount
         Maximum notional (price times quantity) of an order.
     max_position
-        Maximum position, long or short. Trades count towards it only if the instrument tracks positions (`matchengine
-        instrument set ACME --positions`).
+        Maximum position, long or short. The instrument tracks positions from then on.
 
     """
     accounts = parse_accounts(account)
@@ -95,18 +94,7 @@ def set_(
             await client.set_many_limits(cast("Iterable[LimitsChange]", changes))
 
     with_client(addresses, tls, send, name="account")
-    if max_position:
-        with_reader(addresses, tls, lambda reader: _warn_unless_booked(reader, symbol))
     return Exit.OK
-
-
-async def _warn_unless_booked(reader: ExchangeReader, symbol: str) -> None:
-    """Say if a limit of positions misses the trades in an instrument."""
-    if not (await reader.instrument_status(symbol)).rules.positions:
-        complain(
-            f"the limit is set, but {symbol} does not book positions, so only open orders count for it; "
-            f"matchengine instrument set {symbol} --positions lets trades count from then on"
-        )
 
 
 @app.command(name="import")
@@ -141,8 +129,6 @@ def import_(
         check_limits(file, changes, {each.symbol: instrument_of(each) for each in listed})
         async with ExchangeClient(addresses, tls=tls, name="account") as client:
             await client.set_many_limits(changes.values())
-        for symbol in sorted({each["symbol"] for each in changes.values() if each.get("max_position")}):
-            await _warn_unless_booked(reader, symbol)
 
     with_reader(addresses, tls, send)
     rows, accounts = len(changes), len({each["account"] for each in changes.values()})

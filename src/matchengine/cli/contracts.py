@@ -19,7 +19,7 @@ from matchengine.venue.client.futures import DEFAULT_BRACKETS, unpinned_mark_not
 
 _BRACKET: Final = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,9})")
 #: In the place of a mark price.
-_LAST_PRICE: Final = "last"
+_RELEASE: Final = "last"
 
 
 def add(
@@ -131,11 +131,11 @@ def mark(
     symbol
         The contract.
     price
-        The mark price, with up to 8 decimals; or `last`, to let the mark follow the last price again. A flow
-        takes a released mark back at its next turn.
+        The mark price, with up to 8 decimals; or `last`, to release the mark at its last value. A flow
+        takes it back at its next turn; until then, new orders can only close positions.
 
     """
-    pinned = "" if price == _LAST_PRICE else price
+    pinned = "" if price == _RELEASE else price
     with_client(addresses, tls, lambda client: client.set_mark(symbol, pinned), name="futures")
     return _show_contracts(addresses, tls, symbol, json=json)
 

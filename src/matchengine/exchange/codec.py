@@ -313,7 +313,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
 
     @property
     def mark(self) -> int:
-        """The mark of a SET_MARK; 0 lets the mark follow the last price."""
+        """The mark of a SET_MARK; 0 releases the mark."""
         return self.price
 
     @property

@@ -139,7 +139,7 @@ class MatchingEngine(EngineQueries):
     def _use(self, books: Books, futures: State) -> None:
         self._books = books
         self._house = ClearingHouse(books, futures, is_recorded=self._is_recorded)
-        self._house.set_level(self._level)
+        self._house.set_level(self._level, self._treasury.freezes.accounts)
         self._orders = self._house if futures.markets else books
 
     def _adopt(self, books: Books, futures: State) -> None:
@@ -361,6 +361,8 @@ class MatchingEngine(EngineQueries):
             if outcomes is not None:
                 if kind == layout.KIND_INSTRUMENT_ASSETS:
                     self.listings += 1
+                if kind == layout.KIND_FREEZE and self._house.note_freezes():
+                    yield from run_ahead(_NOTHING)
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
                 return outcome
@@ -536,7 +538,7 @@ class MatchingEngine(EngineQueries):
         self._is_changing = True
         try:
             self._books.raise_level(level, self._time)
-            self._house.set_level(level)
+            self._house.set_level(level, self._treasury.freezes.accounts)
             self._level = level
             self._must_change_over = self._has_kernel and level >= levels.KERNEL_LEVEL and not self.is_on_kernel
             # An exchange that has never accepted an order is small enough to move into the kernel at once.
@@ -759,6 +761,7 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
     reader.read_treasury(partial(treasury.load, reader.level))
     yield from books.load_orders(reader)
     futures = State()
+    futures.has_fixed_marks = reader.level >= levels.FIXED_MARKS
     loader = futures_snapshot.Loader(futures, reader.take, books)
     if reader.level >= levels.FUTURES:
         yield from loader.load(reader.table, treasury.assets)

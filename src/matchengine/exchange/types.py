@@ -91,8 +91,8 @@ class FuturesCommand(IntEnum):
     #: :class:`PositionSide`.
     MOVE_MARGIN = ord("j")
     TRANSFER = ord("w")
-    #: The next three are operator commands, sent in batches of rules.  A SET_MARK of 0 makes the mark price follow the
-    #: last price.  SET_EXEMPT exempts an account from margin (1), or ends the exemption (0).
+    #: The next three are operator commands, sent in batches of rules.  A SET_MARK of 0 releases the mark price.
+    #: SET_EXEMPT exempts an account from margin (1), or ends the exemption (0).
     SET_MARK = ord("m")
     SET_FUNDING_RATE = ord("u")
     SET_EXEMPT = ord("x")
@@ -758,6 +758,9 @@ class Reason(IntEnum):
     LIQUIDATED = 115
     #: The conditional order expired, because the position that it would reduce was closed.
     POSITION_CLOSED = 116
+    #: The contract has no pinned mark price, so an order that could open a position is rejected or cancelled.  Also, an
+    #: exemption from margin cannot end while the account has a position that no mark has valued.
+    NO_MARK = 117
 
 
 #: A rejection with one of these reasons reports the amount needed and the amount available.

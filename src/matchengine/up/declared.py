@@ -150,7 +150,7 @@ class DeclaredVenue:
                 remedy = f"`matchengine futures mark {symbol} last` releases it"
                 self._on_event(VenueEvent("warning", f"{symbol}: the mark stays at {contract.mark_price}; {remedy}"))
             elif not contract.is_pinned and self.file.up.test:
-                text = f"{symbol}: traders can move the mark until the first move-price, set-book or set-mark"
+                text = f"{symbol}: no position can be opened until the first move-price, set-book or set-mark"
                 self._on_event(VenueEvent("starting", text))
             elif not contract.is_pinned:
                 self._on_event(VenueEvent("warning", unpinned_mark_note(symbol)))

@@ -24,7 +24,7 @@ from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.futures.contracts import Bracket, ContractTerms, pack_listing
 from matchengine.exchange.layout import KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.money_codec import FundingRequest, pack_asset, pack_funding
+from matchengine.exchange.money_codec import FundingRequest, pack_asset, pack_freeze, pack_funding
 from matchengine.exchange.types import (
     AttributeFlag,
     CommandType,
@@ -96,6 +96,8 @@ class Desk:
 
     Methods return the full reports of their batch as rows with decimal strings.  ``terms`` are those of
     :func:`contract_terms`.  The invariants are checked after every batch, unless ``is_checked`` is turned off.
+
+    Until a test calls :meth:`set_mark`, the desk is the index: :meth:`fill` first pins the mark at its price.
     """
 
     def __init__(self, tick="0.1", lot="0.001", build=MatchingEngine, **terms):
@@ -103,6 +105,7 @@ class Desk:
         self.time = START
         self.is_checked = True
         self._ids = count(1)
+        self._marked_by_test = set()
         self.execute(pack_asset("USDT", 8))
         assert self.list("C", tick, lot, **terms) == Reason.NONE
         for account in MAKER, OTHER_MAKER:
@@ -146,8 +149,9 @@ class Desk:
 
     def fill(self, account, side, quantity, price, *, symbol="C", **terms):
         """Let an account take so much from MAKER at a price."""
+        rows = [] if symbol in self._marked_by_test else self._operate(FuturesCommand.SET_MARK, price, symbol)
         self.order(MAKER, BUY + SELL - side, quantity, price, symbol=symbol)
-        return self.order(account, side, quantity, price, symbol=symbol, time_in_force=TimeInForce.IOC, **terms)
+        return rows + self.order(account, side, quantity, price, symbol=symbol, time_in_force=TimeInForce.IOC, **terms)
 
     def trade_at(self, price, *, symbol="C"):
         """Move the last price by the smallest trade between the two makers."""
@@ -179,7 +183,11 @@ class Desk:
 
     def set_mark(self, price, *, symbol="C"):
         """Pin the mark, or with "0" release it."""
+        self._marked_by_test.add(symbol)
         return self._operate(FuturesCommand.SET_MARK, price, symbol)
+
+    def freeze(self, account, *, is_frozen=True):
+        return self.execute(pack_freeze(account, is_frozen=is_frozen))
 
     def set_funding_rate(self, rate, *, symbol="C"):
         return self._operate(FuturesCommand.SET_FUNDING_RATE, rate, symbol)
@@ -218,7 +226,7 @@ class Step(NamedTuple):
     time: int
 
 
-def random_history(seed, engine, steps=150):
+def random_history(seed, engine, steps=180):
     """Yield batches, each of which the caller executes in ``engine`` before it asks for the next one.
 
     Both contracts have marks with 8 decimals.  The engine is read only to make commands that are likely to work.
@@ -238,6 +246,8 @@ class _History:
         self.time = START
         self.ids = count(1)
         self.texts = []
+        #: The contracts whose marks have yet to follow the makers.
+        self.moved = []
         #: In ticks.
         self.centres = {SPOT: 1000, 2: 20_000, 3: 3000}
 
@@ -258,18 +268,26 @@ class _History:
                 commands += [self._setting(account, kind, number, chance.randrange(2)) for number in CONTRACTS]
             yield self._orders(commands)
         for number in CONTRACTS:
+            yield self._index(number)
             yield self._orders(self._move(number, 0))
 
     def next_batch(self):
         chance = self.chance
         self.time += chance.choice((0, 1, 10**9, 10**9, 10**9, 60 * 10**9, AN_HOUR))
+        if self.moved:
+            return self._index(self.moved.pop())
         number = chance.choice(CONTRACTS)
         roll = chance.random()
         if roll < 0.12:
             return self._operator_batch(number)
         if roll < 0.32:
+            self.moved.append(number)
             return self._orders(self._move(number, chance.choice((0.003, 0.01, 0.03, 0.08))))
         return self._orders([self._command() for _ in range(chance.choice((1, 1, 2, 5)))])
+
+    def _index(self, number):
+        marks_per_tick = self.engine.futures.markets[number].contract.marks_per_tick
+        return operation(FuturesCommand.SET_MARK, self.centres[number] * marks_per_tick, instrument=number)
 
     def _orders(self, commands):
         texts, self.texts = b"".join(self.texts), []
@@ -287,8 +305,11 @@ class _History:
         if roll < 0.45:
             mark = int(self.centres[number] * contract.marks_per_tick * chance.uniform(0.93, 1.07))
             return operation(FuturesCommand.SET_MARK, mark, instrument=number)
-        if roll < 0.75:
+        if roll < 0.55:
             return operation(FuturesCommand.SET_MARK, 0, instrument=number)
+        if roll < 0.75:
+            frozen = [each for each in TRADERS if self.engine.is_frozen(each)]
+            return pack_freeze(chance.choice(frozen or TRADERS), is_frozen=not frozen)
         if roll < 0.92:
             return operation(FuturesCommand.SET_FUNDING_RATE, chance.randint(-750_000, 750_000), instrument=number)
         if roll < 0.96:

@@ -22,7 +22,7 @@ from ledger_accounts import ONE, Account, Bracket, Contract, Order, Stop, cut
 from matchengine.exchange import layout
 from matchengine.exchange.codec import AMOUNT_DECIMALS, Attributes, FuturesTerms, batch_header, shortfall, unpack_batch
 from matchengine.exchange.full_reports import SELF_TRADE_BITS
-from matchengine.exchange.money_codec import unpack_asset, unpack_funding
+from matchengine.exchange.money_codec import unpack_asset, unpack_freeze, unpack_funding
 from matchengine.exchange.types import (
     AttributeFlag,
     CommandType,
@@ -91,6 +91,10 @@ class Ledger:
         elif kind == layout.KIND_FUNDING:
             for deposit in unpack_funding(body):
                 self.account(deposit.account).spot += deposit.amount
+        elif kind == layout.KIND_FREEZE:
+            number, is_frozen = unpack_freeze(body)
+            self.account(number).is_frozen = is_frozen
+            self._settle()
         elif kind == layout.KIND_CONTRACT:
             self._list(body)
         elif kind == layout.KIND_INSTRUMENT:
@@ -237,7 +241,8 @@ class Ledger:
             case FuturesCommand.SET_FUNDING_RATE, _:
                 contract.funding_rate = value
             case FuturesCommand.SET_MARK, _:
-                contract.pinned = value
+                contract.is_pinned = bool(value)
+                contract.mark = value or contract.mark
                 _follow(contract)
             case CommandType.SET_RULE, Rule.PHASE:
                 contract.is_halted = value == Phase.HALTED
@@ -440,7 +445,10 @@ class Ledger:
 
     def _settle(self):
         """Take reports until nothing is due.  Conditional orders trigger only when nothing else is."""
-        while duties := (self._timers() | self._cuts() | self._unpayable() | self._risks()) or self._triggers():
+        while (
+            duties := (self._timers() | self._forbidden() | self._cuts() | self._unpayable() | self._risks())
+            or self._triggers()
+        ):
             report = self._peek([*duties])
             subjects = [subject for subject in _subjects(report) if subject in duties]
             if not subjects:
@@ -486,6 +494,17 @@ class Ledger:
         if rest:
             self._fund.cross += rest
             self._take_event(FuturesEvent.FUNDING, self._fund, amount=rest)
+
+    def _forbidden(self):
+        duties = {}
+        for position, side in {(order.position, order.side) for order in self._orders()}:
+            if position.account.is_frozen and (order := stakes.next_forbidden(position, side)):
+                duties["order", order.order_id, Reason.ACCOUNT_FROZEN] = partial(self._cancel_forbidden, order)
+        return duties
+
+    def _cancel_forbidden(self, order):
+        self._end(order, ExecType.CANCELED, Reason.ACCOUNT_FROZEN)
+        self.counts["orders of frozen accounts"] += 1
 
     def _cuts(self):
         duties = {}
@@ -587,6 +606,8 @@ class Ledger:
         order = replace(conditional, stop=None, order_id=0)
         if order.flags & FuturesFlag.CLOSE_POSITION:
             order.leaves = order.opposed
+        if order.opposed and checks.restrictions(order.position):
+            order.flags |= FuturesFlag.REDUCE_ONLY
         self.counts["triggers"] += 1
         if reasons := checks.order_refusals(order):
             given = self._journal[0].reason

@@ -51,14 +51,11 @@ class Contract:
     next_funding: int
     funding_rate: int = ONE // 10_000
     last: int = 0
-    pinned: int = 0
+    mark: int = 0
+    is_pinned: bool = False
     is_halted: bool = False
     #: All its open orders by id, in the order of their time priority.
     orders: dict[int, Order] = field(default_factory=dict)
-
-    @property
-    def mark(self):
-        return self.pinned or self.last
 
     def value(self, lots, price):
         return cut(lots * price * self.worth.numerator, self.worth.denominator)
@@ -298,6 +295,7 @@ class Account:
     cross: int = 0
     is_hedged: bool = False
     is_exempt: bool = False
+    is_frozen: bool = False
     isolated: set[Contract] = field(default_factory=set)
     leverages: dict[Contract, int] = field(default_factory=dict)
     positions: dict[tuple[Contract, int], Position] = field(default_factory=dict)

@@ -26,6 +26,8 @@ def order_refusals(order):
     if order.is_reduce_only:
         least = order.leaves if order.order_id else 1
         return reasons if order.reducible() >= least else reasons | {Reason.NOTHING_TO_REDUCE: None}
+    if order.opens() and not order.closes_at_once():
+        reasons |= restrictions(position)
     if position.account.is_exempt:
         return reasons
     contract = position.contract
@@ -34,10 +36,21 @@ def order_refusals(order):
     return reasons if order.closes_at_once() else reasons | _opening_refusals(order)
 
 
+def restrictions(position):
+    """Why a position can only be reduced."""
+    reasons = {}
+    if position.account.is_frozen:
+        reasons[Reason.ACCOUNT_FROZEN] = None
+    if not (position.contract.is_pinned or position.account.is_exempt):
+        reasons[Reason.NO_MARK] = None
+    return reasons
+
+
 def becomes_ioc(order):
     """Whether an order that could rest is accepted only because it closes at once."""
     is_checked = order.takes_margin and not order.position.account.is_exempt
-    return is_checked and not order.is_immediate and bool(_opening_refusals(order))
+    is_restricted = order.takes_margin and order.opens() and restrictions(order.position)
+    return not order.is_immediate and bool(is_restricted or (is_checked and _opening_refusals(order)))
 
 
 def amendment_refusals(order, amended):
@@ -51,6 +64,8 @@ def amendment_refusals(order, amended):
 
 def _conditional_refusals(order):
     reasons = {}
+    if not order.is_reduce_only and order.leaves > order.opposed:
+        reasons |= restrictions(order.position)
     if order.stop.is_reached:
         reasons[Reason.STOP_PRICE_REACHED] = None
     if order.flags & FuturesFlag.ENDS_WITH_POSITION and not order.opposed:

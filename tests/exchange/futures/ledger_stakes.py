@@ -11,7 +11,7 @@ from ledger_accounts import MILLION
 
 
 def must_pay(account, contract):
-    return bool(contract.pinned) and not account.is_exempt
+    return bool(contract.mark) and not account.is_exempt
 
 
 def equity(position):
@@ -51,6 +51,24 @@ def next_to_cancel(account, contract, side):
     return min(costs, key=lambda order: (-order.sign * order.price, order.order_id))
 
 
+def bound_of(order):
+    contract = order.position.contract
+    outwards = ceil if order.sign > 0 else floor
+    return outwards(contract.mark * (1 + Fraction(order.sign, 20)) / contract.tick) * contract.tick
+
+
+def next_forbidden(position, side):
+    """The best resting order of a side that a frozen account cannot keep, or None."""
+    own = [order for order in position.resting() if order.side == side]
+    ahead = 0
+    for order in sorted(own, key=lambda order: (-order.sign * order.price, order.order_id)):
+        ahead += order.leaves
+        could_open = ahead > order.opposed and not order.is_reduce_only
+        if could_open or order.sign * (order.price - bound_of(order)) > 0:
+            return order
+    return None
+
+
 class Budget:
     """What an incoming order may cost.  It is fixed before the first fill."""
 
@@ -63,9 +81,8 @@ class Budget:
         if order.may_self_trade:
             self._stake -= ceil(sum(costly_orders(account, contract, order.other_side).values()))
         self._bound = None
-        if must_pay(account, contract) and not order.price:
-            outwards = ceil if order.sign > 0 else floor
-            self._bound = outwards(contract.mark * (1 + Fraction(order.sign, 20)) / contract.tick) * contract.tick
+        if account.is_frozen or (must_pay(account, contract) and not order.price):
+            self._bound = bound_of(order)
 
     def allows(self, price):
         is_within_bound = self._bound is None or self._order.sign * (self._bound - price) >= 0

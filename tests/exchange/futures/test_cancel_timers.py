@@ -17,6 +17,8 @@ from matchengine.v1 import exchange_pb2 as pb
 def desk():
     desk = Desk()
     desk.list("D", "0.1", "0.001")
+    for symbol in "CD":
+        desk.set_mark("900", symbol=symbol)
     for account in 1, 2:
         desk.fund(account, "1000")
         for symbol in "CD":

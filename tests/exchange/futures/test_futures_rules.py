@@ -428,6 +428,7 @@ def crowd(request):
     """So many accounts are long at 20x."""
     desk = Desk()
     desk.is_checked = False
+    desk.set_mark("1000")
     desk.order(MAKER, SELL, str(request.param), "1000")
     accounts = range(1000, 1000 + request.param)
     for account in accounts:

@@ -34,6 +34,9 @@ COVERED = (
     "BEYOND_BRACKET",
     "NOTHING_TO_REDUCE",
     "NOT_TRANSFERABLE",
+    "NO_MARK",
+    "ACCOUNT_FROZEN",
+    "orders of frozen accounts",
 )
 
 
@@ -56,11 +59,11 @@ def units(text):
 def check_liquidation_price(position, price):
     """The equity passes the maintenance margin at this price, give or take what rounding to 8 decimals does."""
     contract = position.contract
-    pinned = contract.pinned
+    mark = contract.mark
     (pool,) = [pool for pool in position.account.pools() if position in pool.positions]
-    contract.pinned = price or 1
+    contract.mark = price or 1
     surplus = pool.equity - pool.maintenance
-    contract.pinned = pinned
+    contract.mark = mark
     if price:
         lots = sum(abs(each.lots) for each in pool.positions if each.contract is contract)
         assert abs(surplus) <= contract.value(lots, 2) + 4, position

@@ -30,6 +30,7 @@ async def list_quoted_contract(addresses):
         await maker.list_contract("BTCUSDT-PERP", "0.1", "0.001", asset="USDT", fund_account=FUND)
         # Otherwise a run that passes a funding time would end with another wallet.
         await maker.set_funding_rate("BTCUSDT-PERP", "0")
+        await maker.set_mark("BTCUSDT-PERP", "60000")
         await maker.set_exempt([MAKER])
         await maker.new_order("BTCUSDT-PERP", SELL, "1", "60000", cl_ord_id="ask")
         await maker.new_order("BTCUSDT-PERP", BUY, "1", "59900", cl_ord_id="bid")

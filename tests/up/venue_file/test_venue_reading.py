@@ -51,6 +51,10 @@ MISTAKES = [
     ('[instruments.B]\nbase = "USD"\nquote = "USD"', "9: instruments.B.quote: USD is the base as well"),
     ("[instruments.B]\npositions = false\ntaker_fee = 1", "9: instruments.B.taker_fee: 1 is charged only with base"),
     (
+        "positions = false\n[accounts.a]\nnumber = 1\nlimits.ACME.max_position = 5",
+        "10: accounts.a.limits.ACME.max_position: 5 needs positions",
+    ),
+    (
         '[instruments."A B"]',
         "7: instruments.A B: symbol: 'A B' is not 1 to 32 printable ASCII characters without spaces",
     ),

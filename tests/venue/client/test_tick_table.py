@@ -51,7 +51,8 @@ def test_clients_allow_the_prices_that_the_exchange_accepts():
             return report.exec_type != "8"
 
         for ranges, digits in [(ranges, digits) for ranges in (0, 1, 4) for digits in (0, 1, 3)]:
-            client.set_rules("ACME", price_steps=generated_steps(rng, ranges), price_digits=digits)
+            client.set_rules("ACME", price_steps="", price_digits=digits)
+            client.set_rules("ACME", price_steps=generated_steps(rng, ranges))
             status = reader.instrument_status("ACME")
             table = TickTable(status)
             rules = OrderRules(status)
@@ -73,6 +74,7 @@ def test_clients_allow_the_prices_that_the_exchange_accepts():
 
 def test_the_controls_follow_the_steps_if_there_are_also_digits():
     with Venue('instruments.ACME.tick = "0.01"\naccounts.alice = { number = 1 }') as venue:
-        venue.client("alice").set_rules("ACME", price_steps="0:0.05", price_digits=3)
+        venue.client("alice").set_rules("ACME", price_digits=3)
+        venue.client("alice").set_rules("ACME", price_steps="0:0.05")
         venue.move_price("ACME", "100.05")
         assert venue.reader("alice").instrument_status("ACME").last_price == "100.05"

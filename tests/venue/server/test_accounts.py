@@ -67,12 +67,10 @@ def command(venue, *words):
     return done
 
 
-def test_the_command_says_if_trades_do_not_count_for_the_position(venue):
-    words = ("set", "1", "ACME", "--max-position", "3")
+def test_the_command_lets_trades_count_for_a_position_limit(venue):
     venue.client(1).set_rules("ACME", positions=False)
-    assert "ACME does not book positions, so only open orders count for it" in command(venue, *words).err
-    venue.client(1).set_rules("ACME", positions=True)
-    assert command(venue, *words).err == ""
+    assert command(venue, "set", "1", "ACME", "--max-position", "3").err == ""
+    assert venue.reader(1).instrument_status("ACME").rules.positions
 
 
 async def test_a_blocked_account_loses_its_orders(trading):

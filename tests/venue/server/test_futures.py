@@ -30,6 +30,7 @@ def venue(serving, make_node):
             ):
                 await operator.add_asset("USDT", 8)
                 await operator.list_contract(PERP, "0.1", "0.001", asset="USDT", fund_account=FUND, min_notional="100")
+                await operator.set_mark(PERP, "50000")
                 await operator.set_exempt([MAKER])
                 await operator.deposit(TRADER, "USDT", "1500")
                 await operator.send([pb.Command(account=TRADER, futures_transfer=pb.FuturesTransfer(amount="1000"))])

@@ -255,6 +255,9 @@ class Checks:
             return Reason.NOT_IN_THIS_PHASE
         if self._books.limit(command.account, Limit.BLOCKED):
             return Reason.ACCOUNT_BLOCKED
+        could_open = order.plain_lots > position.closable(command.side)
+        if could_open and (restriction := self._state.restriction(position)):
+            return restriction
         if position.wallet.conditional_count >= MAX_CONDITIONAL_ORDERS:
             return Reason.MAX_STOP_ORDERS_REACHED
         if order.flags & FuturesFlag.CLOSE_POSITION and _has_same_close(order):
@@ -307,20 +310,23 @@ class Checks:
         """Why an account cannot have an order that is not reduce-only; ``price`` is 0 for a market order."""
         contract = position.contract
         opens = lots > position.closable(side) - position.open_lots(side)
+        restriction = self._state.restriction(position) if opens else NO_REASON
         # An opposite position does not count, because other orders can close it while this one rests.
         reachable = max(SIGN[side] * position.lots, 0) + position.open_lots(side) + lots
         if opens and reachable > contract.largest_position:
             return Reason.POSITION_OUT_OF_LIMITS
         if position.wallet.is_exempt:
-            return NO_REASON
+            return restriction
         value = price * lots * contract.unit if price else self._market_value(contract, side, lots)
         if not value:
-            return Reason.NO_LIQUIDITY
+            return restriction or Reason.NO_LIQUIDITY
         # A market order counts at the mark, and an amended order with its filled part.
         notional = price * (lots + filled) * contract.unit or contract.value(lots, contract.mark) or value
         if notional < contract.terms.min_notional:
             return Reason.AMOUNT_OUT_OF_LIMITS
-        return self._cost(position, side, lots, value) if opens else NO_REASON
+        if not opens:
+            return NO_REASON
+        return restriction or self._cost(position, side, lots, value)
 
     def _cost(self, position: Position, side: int, lots: int, value: int) -> Reason:
         """Why an account cannot open this many lots for this value."""

@@ -137,7 +137,7 @@ class Clearing:
         if not order.leaves:
             del state.orders[report.order_id]
             del position.orders[report.order_id]
-        elif market.contract.pinned_mark:
+        elif not market.contract.is_mark_last_price:
             state.note_exposure(position.wallet)
         state.note_orders(position)
         profit, fee = self._book_fill(market, order, report) if report.exec_type == _FILL else (0, 0)

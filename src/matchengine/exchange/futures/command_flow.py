@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from matchengine.exchange.books import Books
 from matchengine.exchange.bounds import OWN_RATES
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, CommandRecord, batch_header, split_commands
+from matchengine.exchange.futures import restrictions
 from matchengine.exchange.futures.clearing import Clearing
 from matchengine.exchange.futures.contracts import MAX_FEE, MAX_FUNDING_RATE, Contract
 from matchengine.exchange.futures.funding import pay_funding
@@ -114,6 +115,7 @@ class CommandFlow:
                 self.orders.expire(state.orphaned.popleft(), Reason.POSITION_CLOSED)
                 yield
             for key in sorted(state.crowded):
+                yield from self.orders.cancel_forbidden(state.crowded[key])
                 yield from self.orders.cut_reduce_only(state.crowded[key])
                 yield
             for account in sorted(state.exposed):
@@ -221,12 +223,18 @@ class CommandFlow:
         state = self._state
         if not is_exempt and account == state.any_contract().terms.fund_account:
             return Reason.INVALID_LIMIT
+        has_unvalued_position = any(
+            each.lots and not each.contract.mark for each in state.wallet(account).positions.values()
+        )
+        if has_unvalued_position and not is_exempt:
+            return Reason.NO_MARK
         wallet = state.keep_wallet(state.wallet(account))
         if wallet.is_exempt != is_exempt:
             for position in wallet.positions.values():
                 position.has_margin_call = False
         wallet.is_exempt = is_exempt
         state.changed.add(account)
+        restrictions.note_forbidden(state, wallet)
         return Reason.NONE
 
     def _set_mark(self, market: ContractMarket, mark: int, replaced_mark: int) -> Generator[None, None, Reason]:
@@ -235,12 +243,13 @@ class CommandFlow:
         has_other_pin = replaced_mark and market.contract.pinned_mark not in (0, replaced_mark)
         if has_other_pin and self._state.is_fair:
             return Reason.NONE
-        if mark and not market.contract.pinned_mark:
-            # Resting orders have no alarms while the mark follows the last price.
+        if mark and not market.contract.is_pinned:
+            # Resting orders have no alarms without a mark, or while it is the last price.
             for wallet in self._state.wallets.values():
                 self._state.note_exposure(wallet)
                 yield
-        market.contract.pinned_mark = mark
+        market.contract.set_mark(mark)
+        restrictions.note_frozen(self._state)
         self._state.moved.add(market.contract.number)
         yield from self._follow_mark(market)
         return Reason.NONE

@@ -33,7 +33,7 @@ FUNDING_DECIMALS: Final = 8
 WHOLE_FUNDING_RATE: Final = 10**FUNDING_DECIMALS
 MAX_FUNDING_RATE: Final = WHOLE_FUNDING_RATE // 20
 DEFAULT_FUNDING_RATE: Final = WHOLE_FUNDING_RATE // 10_000
-#: A market order trades at most this many percent beyond a pinned mark, as in Binance's largest contracts.
+#: A market order trades at most this many percent beyond the mark, as in Binance's largest contracts.
 MARKET_BOUND_PERCENT: Final = 5
 KEPT_FUNDINGS: Final = 1000
 FUNDING_HOURS: Final = (1, 2, 3, 4, 6, 8, 12, 24)
@@ -182,8 +182,13 @@ class Contract:
         self.highest_price = min(self.largest_position, MAX_INT64 // self.marks_per_tick)
         #: In ticks; 0 before the first trade.
         self.last_price = 0
-        #: 0 while the mark follows the last price.
-        self.pinned_mark = 0
+        #: 0 if there is none yet.
+        self.mark = 0
+        self.is_pinned = False
+        #: Whether the mark stays where it was pinned, until an index or an operator pins it again.
+        self.is_released = False
+        #: Whether the level FIXED_MARKS is in force.  Below it, a mark that is not pinned is the last price.
+        self.has_fixed_marks = False
         self.funding_rate = DEFAULT_FUNDING_RATE
         self.funding_time = 0
         self.fundings: list[PastFunding] = []
@@ -241,9 +246,32 @@ class Contract:
         return time - time % (self.terms.funding_hours * _AN_HOUR_NS)
 
     @property
-    def mark(self) -> int:
-        """The mark price; 0 if there is none yet."""
-        return self.pinned_mark or self.last_price * self.marks_per_tick
+    def pinned_mark(self) -> int:
+        """The mark price if it is pinned, or 0."""
+        return self.mark if self.is_pinned else 0
+
+    @property
+    def last_price_as_mark(self) -> int:
+        """The last price in the unit of marks."""
+        return self.last_price * self.marks_per_tick
+
+    @property
+    def is_mark_last_price(self) -> bool:
+        """Whether every trade moves the mark to its own price."""
+        return not (self.is_pinned or self.has_fixed_marks)
+
+    def set_mark(self, mark: int) -> None:
+        """Pin the mark, or with 0 release it."""
+        was_ever_pinned = self.is_pinned or self.is_released
+        self.is_pinned = bool(mark)
+        self.is_released = self.has_fixed_marks and was_ever_pinned and not mark
+        self.mark = self.last_price_as_mark if self.is_mark_last_price else mark or self.mark
+
+    def market_bound(self, side: int) -> int:
+        """In ticks.  Without it, whoever empties the book could take the whole wallet of the next market order."""
+        sign = 1 if side == Side.BUY else -1
+        # Rounded away from the mark, so that a coarse tick leaves a price to trade at.
+        return -sign * (-sign * self.mark * (100 + sign * MARKET_BOUND_PERCENT) // (100 * self.marks_per_tick))
 
     @property
     def highest_mark(self) -> int:

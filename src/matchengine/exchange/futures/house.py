@@ -5,6 +5,7 @@ orders.  A batch that cannot concern a contract goes straight to the books, and 
 """
 
 from collections.abc import Iterator
+from collections.abc import Set as AbstractSet
 from itertools import islice
 from typing import Final
 
@@ -21,7 +22,7 @@ from matchengine.exchange.codec import (
     unpack_report,
 )
 from matchengine.exchange.full_reports import SELF_TRADE_BITS
-from matchengine.exchange.futures import solvency, triggers
+from matchengine.exchange.futures import restrictions, solvency, triggers
 from matchengine.exchange.futures.clearing import WORK_PER_YIELD
 from matchengine.exchange.futures.command_flow import CommandFlow
 from matchengine.exchange.futures.contracts import Contract
@@ -49,12 +50,20 @@ class ClearingHouse:
         #: The rest of the batch under way; None if that has gone straight to the books.
         self._batch: Iterator[None] | None = None
 
-    def set_level(self, level: int) -> None:
-        """Put a feature level in force, in a state that is new, restored or of a lower level."""
+    def set_level(self, level: int, frozen: AbstractSet[int]) -> None:
+        """Put a feature level in force, in a state that is new, restored or of a lower level.
+
+        ``frozen`` is the set in which the treasury keeps the frozen accounts.
+        """
         state = self.state
         state.is_fair = level >= levels.FAIR_CONTRACTS
         state.has_profit_totals = level >= levels.PROFIT_TOTALS
         state.has_account_fees = level >= levels.ACCOUNT_FEES
+        state.has_fixed_marks = level >= levels.FIXED_MARKS
+        if level >= levels.FROZEN_POSITIONS:
+            state.frozen = frozen
+        for market in state.markets.values():
+            market.contract.has_fixed_marks = state.has_fixed_marks
         if not state.is_fair:
             return
         for wallet in state.wallets.values():
@@ -62,6 +71,12 @@ class ClearingHouse:
             # A lower level may have accepted such orders.  The next batch cancels them.
             if not solvency.watch_orders(state, wallet):
                 state.exposed.add(wallet.account)
+            restrictions.note_forbidden(state, wallet)
+
+    def note_freezes(self) -> bool:
+        """Accounts may have been frozen; returns whether a batch has to follow, which cancels orders of theirs."""
+        restrictions.note_frozen(self.state)
+        return bool(self.state.frozen and self.state.crowded)
 
     # --- contracts ---------------------------------------------------------------------------
 
@@ -84,6 +99,7 @@ class ClearingHouse:
         state = self.state
         market = state.markets.setdefault(wanted.number, ContractMarket(wanted))
         market.contract.set_terms(wanted.terms)
+        market.contract.has_fixed_marks = state.has_fixed_marks
         market.contract.plan_funding(time)
         state.keep_wallet(state.wallet(wanted.terms.fund_account)).is_exempt = True
         state.changed.update(state.wallets)

@@ -8,7 +8,7 @@ from matchengine.exchange.books import BatchOutcome, Books
 from matchengine.exchange.client_ids import pack_text
 from matchengine.exchange.codec import Attributes, CommandRecord
 from matchengine.exchange.full_reports import ORDER_STATUS, WAITS, FullReport, with_futures
-from matchengine.exchange.futures import checks, reach, solvency, triggers
+from matchengine.exchange.futures import checks, reach, restrictions, solvency, triggers
 from matchengine.exchange.futures.checks import NO_TERMS, SCOPE_FLAGS, Checks
 from matchengine.exchange.futures.clearing import Clearing, first_report
 from matchengine.exchange.futures.contracts import Contract
@@ -94,7 +94,8 @@ class Orders:
         if reason and can_rest(command):
             # Only what closes at once may pass a limit.
             command = replace(command, time_in_force=TimeInForce.IOC, attributes=None)
-        clearance = reach.of_new_order(command, position, is_unlimited=is_exit or is_triggered)
+        is_frozen = command.account in self._state.frozen
+        clearance = reach.of_new_order(command, position, is_unlimited=is_exit or is_triggered, is_frozen=is_frozen)
         return (yield from self._clearing.match(_without_counts(command).pack(), clearance=clearance))
 
     def _count_message(self, account: int) -> Reason:
@@ -156,7 +157,9 @@ class Orders:
             self._write_ending(replace(report, orig_cl_ord_id=report.cl_ord_id, orig_text_id=report.text_id))
         else:
             needs_clearance = self._state.is_fair and command.type == CommandType.REPLACE
-            clearance = reach.of_amendment(command, self._state.orders[order_id]) if needs_clearance else None
+            order = self._state.orders[order_id]
+            is_frozen = command.account in self._state.frozen
+            clearance = reach.of_amendment(command, order, is_frozen=is_frozen) if needs_clearance else None
             piece = yield from self._clearing.match(replace(command, futures=None).pack(), clearance=clearance)
             yield from self._clearing.follow(piece)
 
@@ -289,6 +292,9 @@ class Orders:
         if waiting.text_id:
             self._books.add_texts(pack_text(account, waiting.text_id))
         order = BookOrder(waiting.position, waiting.command.side, waiting.flags, waiting.order_id)
+        if order.position.closable(order.side) and self._state.restriction(order.position):
+            # Even a stop that would reverse the position still protects it.
+            order.flags |= FuturesFlag.REDUCE_ONLY
         piece = yield from self._match(_entered_by(waiting), order)
         if isinstance(piece, Reason):
             self._reports.write(replace(report, exec_type=ExecType.EXPIRED, reason=piece))
@@ -300,6 +306,11 @@ class Orders:
         assert report.futures is not None
         self._reports.write(replace(report, futures=replace(report.futures, linked_order_id=first.order_id)))
         yield from self._clearing.follow(piece, order)
+
+    def cancel_forbidden(self, position: Position) -> Iterator[None]:
+        """Cancel the resting orders that a position cannot have while it can only be reduced."""
+        orders = restrictions.forbidden_orders(self._state, position)
+        yield from self._clearing.cancel(orders, self._state.restriction(position))
 
     def cut_reduce_only(self, position: Position) -> Iterator[None]:
         """Cut the reduce-only orders of a position, so that no sweep through the book can let one of them open."""

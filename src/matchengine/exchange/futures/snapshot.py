@@ -5,8 +5,8 @@
     futures     = count | contract* ; if count is not 0: count | wallet*, by account | count | order*, by id
                   | count | conditional*, by id | timers*, for each contract, from the level FAIR_CONTRACTS on
                   | unearned, from the level PROFIT_TOTALS on
-    contract    = instrument | pinned mark | funding rate | funding time | bytes of terms | count
-                  | (time | rate | mark)*
+    contract    = instrument | pinned mark | funding rate | funding time | mark and is released, from the level
+                  FIXED_MARKS on | bytes of terms | count | (time | rate | mark)*
     wallet      = account | cross wallet | update time | is hedged | is exempt | count | (contract | leverage)*
                   | count | isolated contract* | count | position*
     position    = contract | side | lots | cost | break-even cost | realised profit | isolated wallet | update time
@@ -88,6 +88,8 @@ def _rows(state: State) -> Iterator[bytes]:
     for market in state.markets.values():
         contract = market.contract
         yield _numbers(contract.number, contract.pinned_mark, contract.funding_rate, contract.funding_time)
+        if state.has_fixed_marks:
+            yield _numbers(contract.mark, contract.is_released)
         yield _counted(contract.terms.pack())
         yield _numbers(len(contract.fundings))
         yield from (_numbers(each.time, each.rate, each.mark) for each in contract.fundings)
@@ -212,16 +214,21 @@ class Loader:
         pinned_mark = self._number("mark")
         funding_rate = self._number("funding rate", -MAX_FUNDING_RATE, MAX_FUNDING_RATE)
         funding_time = self._number("funding time", 1, _MAX_SUM)
+        mark = self._number("mark") if self._state.has_fixed_marks else 0
+        is_released = self._state.has_fixed_marks and bool(self._number("release", 0, 1))
         terms, rest = unpack_terms(self._bytes())
         asset = assets.get(terms.asset)
         if instrument is None or asset is None or rest:
             raise ValueError("snapshot: futures: a contract has no instrument or no asset")
         contract = Contract(instrument, asset, terms)
-        contract.pinned_mark = pinned_mark
         contract.funding_rate = funding_rate
         contract.funding_time = funding_time
         contract.last_price = self._books.last_price(contract.number)
-        is_within_bounds = contract.last_price <= contract.highest_price and pinned_mark <= contract.highest_mark
+        contract.has_fixed_marks = self._state.has_fixed_marks
+        contract.mark = mark
+        contract.is_released = is_released
+        contract.set_mark(pinned_mark)
+        is_within_bounds = contract.last_price <= contract.highest_price and contract.mark <= contract.highest_mark
         if contract.fault() or not is_within_bounds or self._books.assets(contract.number):
             raise ValueError(f"snapshot: futures: contract {contract.number} has impossible terms or prices")
         for _ in range(self._number("count of fundings", 0, KEPT_FUNDINGS)):
@@ -367,6 +374,7 @@ def _verify_position(position: Position) -> None:
     name = f"the position of account {position.wallet.account} in contract {position.contract.number}"
     if position.lots:
         _require(bool(position.contract.last_price), f"{name} has no trade")
+        _require(bool(position.contract.mark) or position.wallet.is_exempt, f"{name} has no mark")
         _require(position.is_isolated or not position.isolated_wallet, f"{name} has cross margin and its own wallet")
     else:
         _require(not (position.cost or position.isolated_wallet), f"{name} is flat, but has a cost or a wallet")

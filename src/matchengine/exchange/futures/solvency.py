@@ -5,7 +5,7 @@ its cross equity plus the equity of its isolated positions there.  One order swe
 is examined before the next order.  So no stake falls below 0 if a taker stops at its bankruptcy price, and if the
 resting orders on each side cost at most the stake.
 
-This holds only while the mark is pinned: otherwise a fill moves the mark to its own price.  The alarms are like those
+This holds only while no fill moves the mark, as one can below the level FIXED_MARKS.  The alarms are like those
 of ``liquidation.py``: they ring early and never late, and looking at an account that can pay changes nothing else.
 """
 
@@ -26,7 +26,9 @@ _ROUNDING_UNITS: Final = 4
 
 def applies_to(position: Position) -> bool:
     """Whether the fills of a position have to be payable."""
-    return bool(position.contract.pinned_mark) and not position.wallet.is_exempt
+    contract = position.contract
+    has_steady_mark = bool(contract.mark) and not contract.is_mark_last_price
+    return has_steady_mark and not position.wallet.is_exempt
 
 
 # --- takers ----------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Iterator
+from collections.abc import Set as AbstractSet
 from heapq import merge
 from typing import Final
 
@@ -18,7 +19,7 @@ from matchengine.exchange.futures.wallets import (
     Wallet,
     margin_for,
 )
-from matchengine.exchange.types import WHOLE_RATE, FuturesFlag
+from matchengine.exchange.types import WHOLE_RATE, FuturesFlag, Reason
 
 _ENDS_WITH_POSITION: Final = int(FuturesFlag.ENDS_WITH_POSITION)
 
@@ -56,6 +57,10 @@ class State:
         self.has_profit_totals = False
         #: Whether the level ACCOUNT_FEES is in force.
         self.has_account_fees = False
+        #: Whether the level FIXED_MARKS is in force.
+        self.has_fixed_marks = False
+        #: The treasury's frozen accounts, from the level FROZEN_POSITIONS on.
+        self.frozen: AbstractSet[int] = frozenset()
         #: Of the batch under way, or of the last one.
         self.time = 0
         #: By the numbers of their instruments.
@@ -76,7 +81,7 @@ class State:
         self.changed: set[int] = set()
         #: The accounts that may be unable to pay for their resting orders.  A rise of the level can leave some.
         self.exposed: set[int] = set()
-        #: The positions whose reduce-only orders may be too large, by contract and key.
+        #: The positions whose orders may have to reduce and be too large, by contract and key.
         self.crowded: dict[tuple[int, int], Position] = {}
         #: The conditional orders whose positions were closed, and those that have triggered.
         self.orphaned: deque[ConditionalOrder] = deque()
@@ -124,14 +129,27 @@ class State:
         ladders = [map(self.orders.__getitem__, each) for each in wallet.ladders(contract, side)]
         yield from merge(*ladders, key=lambda order: (-SIGN[side] * order.price, order.order_id))
 
+    def restriction(self, position: Position) -> Reason:
+        """Why a new order can only reduce a position, or NONE."""
+        if position.wallet.account in self.frozen:
+            return Reason.ACCOUNT_FROZEN
+        needs_mark = self.has_fixed_marks and not position.wallet.is_exempt
+        return Reason.NO_MARK if needs_mark and not position.contract.is_pinned else Reason.NONE
+
+    def restriction_of_resting(self, position: Position) -> Reason:
+        """The same for resting orders.  They outlast a release, which is how an operator hands a mark to an index."""
+        reason = self.restriction(position)
+        return Reason.NONE if reason == Reason.NO_MARK and position.contract.is_released else reason
+
     # --- prices; each method can pause where it yields ---------------------------------------
 
     def set_last_price(self, market: ContractMarket, ticks: int) -> Iterator[None]:
         """Take the price of a trade."""
         contract = market.contract
         contract.last_price = ticks
-        self.triggered += yield from market.last_price_triggers.follow(ticks * contract.marks_per_tick)
-        if not contract.pinned_mark:
+        self.triggered += yield from market.last_price_triggers.follow(contract.last_price_as_mark)
+        if contract.is_mark_last_price:
+            contract.mark = contract.last_price_as_mark
             self.moved.add(contract.number)
             yield from self.follow_mark(market)
 
@@ -226,6 +244,7 @@ class State:
             self.exposed.add(wallet.account)
 
     def note_orders(self, position: Position) -> None:
-        """The quantity or an order of a position has changed, which may leave its reduce-only orders too large."""
-        if position.reduce_only[BUY].lots or position.reduce_only[SELL].lots:
+        """The quantity or an order of a position has changed, which may leave orders too large that have to reduce."""
+        has_reduce_only = position.reduce_only[BUY].lots or position.reduce_only[SELL].lots
+        if has_reduce_only or (position.orders and self.restriction_of_resting(position)):
             self.crowded[position.contract.number, position.key] = position

@@ -44,7 +44,7 @@ def followed_price(order: ConditionalOrder) -> int:
     contract = order.position.contract
     if order.flags & FuturesFlag.BY_MARK:
         return contract.mark
-    return contract.last_price * contract.marks_per_tick
+    return contract.last_price_as_mark
 
 
 def is_reached(order: ConditionalOrder, price: int) -> bool:

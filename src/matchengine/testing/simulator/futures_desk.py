@@ -88,6 +88,7 @@ class FuturesDesk(SimulatedClient):
             return
         if not self._is_set_up:
             self._is_set_up = True
+            yield from map(self._usual_mark, contracts)
             yield pack_batch(b"".join(self._numbered(each) for each in self._preparations(contracts)))
             return
         if chance.happens(_SKIPS):
@@ -127,9 +128,11 @@ class FuturesDesk(SimulatedClient):
                 FuturesCommand.SET_MARK, int(contract.price * listed.marks_per_tick * (1 + move)), contract
             )
             if chance.happens(0.6):
-                yield self._rule(FuturesCommand.SET_MARK, 0, contract)
+                yield self._usual_mark(contract)
         elif what < 0.65:
-            yield self._rule(FuturesCommand.SET_MARK, 0, contract)
+            yield (
+                self._rule(FuturesCommand.SET_MARK, 0, contract) if chance.happens(0.2) else self._usual_mark(contract)
+            )
         elif what < 0.8:
             rate = chance.choice((1, -1)) * chance.skewed(0, MAX_FUNDING_RATE)
             yield self._rule(FuturesCommand.SET_FUNDING_RATE, rate, contract)
@@ -142,8 +145,12 @@ class FuturesDesk(SimulatedClient):
                 yield halt(contract.number, self._next_id())
             else:
                 yield set_rules([(Rule.PHASE, Phase.HALTED)], contract.number, self._next_id())
-            yield self._rule(FuturesCommand.SET_MARK, contract.price * listed.marks_per_tick, contract)
+            yield self._usual_mark(contract)
             yield set_rules([(Rule.PHASE, Phase.CONTINUOUS)], contract.number, self._next_id())
+
+    def _usual_mark(self, contract: TradedInstrument) -> bytes:
+        marks_per_tick = self._engine.futures.markets[contract.number].contract.marks_per_tick
+        return self._rule(FuturesCommand.SET_MARK, contract.price * marks_per_tick, contract)
 
     def _listing(self, definition: Definition) -> bytes:
         """The batch that lists a contract, or gives it other fees and higher maintenance rates."""

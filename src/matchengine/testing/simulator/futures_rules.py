@@ -133,13 +133,9 @@ class _Contract:
     marks_per_tick: int
     brackets: Sequence[Bracket] = ()
     last_price: int = 0
-    pinned_mark: int = 0
+    mark: int = 0
     funding_rate: int = DEFAULT_FUNDING_RATE
     orders: dict[int, FullReport] = field(default_factory=dict)
-
-    @property
-    def mark(self) -> int:
-        return self.pinned_mark or self.last_price * self.marks_per_tick
 
     def value(self, lots: int) -> int:
         return _cut(lots * self.mark * self.unit, self.marks_per_tick)
@@ -260,7 +256,8 @@ class RequiredMargin(_FuturesChecker):
     def _operate(self, commands: Sequence[CommandRecord]) -> None:
         for command in commands:
             if command.type == FuturesCommand.SET_MARK:
-                self._contracts[command.instrument].pinned_mark = command.mark
+                contract = self._contracts[command.instrument]
+                contract.mark = command.mark or contract.mark
             elif command.type == FuturesCommand.SET_FUNDING_RATE:
                 self._contracts[command.instrument].funding_rate = command.funding_rate
             elif command.type == FuturesCommand.SET_EXEMPT and command.is_exempt:

@@ -31,9 +31,7 @@ class _Account(NamedTuple):
     is_hedged: bool
 
 
-#: The mark of the first contract is pinned, and the mark of the second follows its last price.
-_PINNED: Final = "PINNED-PERP"
-_SYMBOLS: Final = (_PINNED, "LAST-PERP")
+_SYMBOLS: Final = ("FIRST-PERP", "SECOND-PERP")
 _ASSET: Final = "MARGIN"
 _FUND: Final = 2000
 _FEE_ACCOUNT: Final = 2001
@@ -96,6 +94,7 @@ class FuturesTraders:
                 await client.list_contract(
                     symbol, "0.01", "1", asset=_ASSET, fund_account=_FUND, fee_account=_FEE_ACCOUNT
                 )
+            await self._pin_marks(client)
             await client.set_exempt([_MAKER])
             await asyncio.gather(*(client.deposit(trader.number, _ASSET, _AMPLE) for trader in _TRADERS))
             await self._send(client, [command for trader in _TRADERS for command in _first_commands(trader)])
@@ -142,7 +141,7 @@ class FuturesTraders:
             await asyncio.sleep(_RETRY_S)
 
     async def _move_prices(self, client: ExchangeClient) -> None:
-        """Replace the maker's quotes by quotes around new prices, and then move the pinned mark."""
+        """Replace the maker's quotes by quotes around new prices, and then move the marks."""
         commands = [self._cancel(_MAKER) for _ in range(len(self._open[_MAKER]))]
         lowest, highest = _PRICE_RANGE
         for symbol in _SYMBOLS:
@@ -152,7 +151,11 @@ class FuturesTraders:
             for side, limit in (BUY, price - _SPREAD), (SELL, price + _SPREAD):
                 commands.append(self._order(_MAKER, symbol, side, _QUOTED, limit=limit))
         await self._send(client, commands)
-        await client.set_mark(_PINNED, price_text(self._prices[_PINNED]))
+        await self._pin_marks(client)
+
+    async def _pin_marks(self, client: ExchangeClient) -> None:
+        for symbol in _SYMBOLS:
+            await client.set_mark(symbol, price_text(self._prices[symbol]))
 
     async def _watch_fund(self) -> None:
         """The fund has no reports before it has taken over a position."""

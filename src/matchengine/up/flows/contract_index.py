@@ -32,7 +32,7 @@ type OnMarks = Callable[[Instrument, Sequence[int]], None]
 class Pin(Enum):
     """Who has pinned the mark."""
 
-    #: The mark follows the last price.
+    #: The contract has no mark, or a released one.
     NOBODY = auto()
     #: The mark follows the index.
     VENUE = auto()
@@ -92,7 +92,7 @@ class ContractIndex:
         self._save()
 
     async def release(self, access: MarketAccess, contract: Instrument) -> None:
-        """End an operator's pin.  The mark goes straight to the index, or without one to the last price."""
+        """End an operator's pin.  The mark goes straight to the index, or without one stays where it is."""
         self.observe(contract, 0)
         self._own_marks.add(self.mark)
         await access.set_marks(contract, [MarkMove(replaced=0, mark=self.mark)])

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.exchange.codec import CommandRecord
+from matchengine.exchange.decimals import marks_per_tick
 from matchengine.exchange.types import Reason
 from matchengine.readers.recordings.order_file import command_of
 from matchengine.up.flows.backstop import backstop, backstop_warnings
@@ -110,10 +111,12 @@ class InstrumentFlow(ABC):
         status = await access.status(self.symbol)
         rules = OrderRules(status)
         if first_price := self._first_price(status.instrument):
-            # In a contract that has traded without an index, the mark stays where it is until the first turn.
-            price = await index.read(access, rules.instrument) or rules.ticks(status.last_price) or first_price
+            price = await index.read(access, rules.instrument)
+            if status.last_price and not price:
+                # The contract has traded without an index.  Its mark stays until the first turn.
+                price = await access.mark(rules.instrument) // marks_per_tick(rules.instrument)
             with suppress(RefusedError):  # too high a price, which the first turn reports
-                await index.move(access, rules.instrument, [price])
+                await index.move(access, rules.instrument, [price or first_price])
 
     async def _move_index(self, price: int, mark_path: MarkPath | None = None) -> None:
         if self._index and price:

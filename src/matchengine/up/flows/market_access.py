@@ -139,8 +139,12 @@ class MarketAccess(Protocol):
         """Only that part of the view of the instrument with this status."""
         ...
 
+    async def mark(self, contract: Instrument) -> int:
+        """A contract's mark, counted in its last decimal; 0 if it has none."""
+        ...
+
     async def pinned_mark(self, contract: Instrument) -> int:
-        """A contract's mark, counted in its last decimal; 0 while it follows the last price."""
+        """The same, but 0 unless the mark is pinned."""
         ...
 
     async def exit_rate(self, contract: Instrument) -> int:
@@ -232,10 +236,14 @@ class ClusterAccess:
         pages = [page async for page in reader.position_pages(status.instrument.symbol)]
         return ContractRisks.from_pages(OrderRules(status), pages)
 
+    async def mark(self, contract: Instrument) -> int:
+        """See :class:`MarketAccess`."""
+        return _mark_in(await self._listed(contract), contract)
+
     async def pinned_mark(self, contract: Instrument) -> int:
         """See :class:`MarketAccess`."""
         found = await self._listed(contract)
-        return int(Decimal(found.mark_price).scaleb(mark_decimals(contract))) if found.is_pinned else 0
+        return _mark_in(found, contract) if found.is_pinned else 0
 
     async def exit_rate(self, contract: Instrument) -> int:
         """See :class:`MarketAccess`."""
@@ -312,3 +320,7 @@ def _user_order(rules: OrderRules, order: pb.OrderResponse) -> UserOrder:
         bool(order.trail),
         bool(order.peg),
     )
+
+
+def _mark_in(listed: futures_pb2.Contract, contract: Instrument) -> int:
+    return int(Decimal(listed.mark_price or 0).scaleb(mark_decimals(contract)))

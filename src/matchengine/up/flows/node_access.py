@@ -121,6 +121,11 @@ class NodeAccess:
         await self._readable()
         return self._risks(status.instrument.instrument, OrderRules(status))
 
+    async def mark(self, contract: Instrument) -> int:
+        """See :class:`market_access.MarketAccess`."""
+        await self._readable()
+        return self._engine.futures.markets[contract.number].contract.mark
+
     async def pinned_mark(self, contract: Instrument) -> int:
         """See :class:`market_access.MarketAccess`."""
         await self._readable()

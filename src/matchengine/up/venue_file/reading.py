@@ -370,6 +370,9 @@ class _Reader:
                 instrument = self._instruments[key]
                 with in_one.checking("", f"; the tick is {instrument.tick}, and the lot {instrument.lot}"):
                     limits[key] = {name: self._exchange.set_limit(key, name, in_one.decimal(name)) for name in in_one}
+                is_untracked = not (instrument.contract or instrument.rules["positions"])
+                if is_untracked and limits[key].get("max_position"):
+                    raise in_one.wrong("max_position", f"needs positions, but {key} has positions = false")
             else:
                 limits.setdefault("", {})[key] = (
                     table.whole(key, 0, _COUNTS[key]) if key in _COUNTS else table.flag(key)

@@ -244,7 +244,7 @@ class CommandWords:
         if record.type == FuturesCommand.SET_FUNDING_RATE:
             return _Setting(prefix, f"funding rate {format_units(record.funding_rate, FUNDING_DECIMALS)}")
         if not record.mark:
-            return _Setting(prefix, "the mark follows the last price")
+            return _Setting(prefix, "release the mark")
         instrument = self._instruments.get(record.instrument)
         mark = format_mark(instrument, record.mark) if instrument else record.mark
         return _Setting(prefix, f"mark {mark}")

@@ -169,7 +169,8 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
     async def set_many_limits(self, changes: Iterable[LimitsChange]) -> None:
         """Apply changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}`` in order.
 
-        Each change works like :meth:`set_limits` and is safe to repeat.  One round trip carries MAX_COMMANDS limits.
+        Each change works like :meth:`set_limits` and is safe to repeat.  One round trip carries up to MAX_COMMANDS
+        limits.
         Raises RefusedError, which names the first invalid change and the number of changes made.
         """
         made = 0
@@ -550,14 +551,19 @@ def _definition(symbol: str, tick_size: DecimalValue, lot_size: DecimalValue) ->
 def _limit_requests(changes: Iterable[LimitsChange]) -> Iterator[pb.SetManyLimitsRequest]:
     """The changes in as few requests as hold them."""
     request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+    limited: set[str] = set()
     for position, change in enumerate(changes):
         limits: dict[str, Any] = dict(change)
         account, symbol = limits.pop("account", None), limits.pop("symbol", "")
         if account is None:
             raise ValueError(f"changes: change {position} has no account")
-        if len(limits) > room and request.changes:
+        # The leader adds a rule for each instrument with a position limit.
+        own = {symbol} if "max_position" in limits else set()
+        if len(limits) + len(limited | own) > room and request.changes:
             yield request
             request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+            limited.clear()
+        limited |= own
         try:
             request.changes.add(account=account, symbol=symbol, limits=pb.AccountLimits(**with_decimal_texts(limits)))
         except (TypeError, ValueError) as error:

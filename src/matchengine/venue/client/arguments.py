@@ -115,7 +115,7 @@ class WrittenRules(TypedDict, total=False):
     cancel_beyond_band
         Cancel the part of an order that would trade outside a price band, instead of starting a volatility auction.
     positions
-        Track each account's position in this instrument.
+        Track each account's position in this instrument.  It stays on while an account has a position limit there.
     pro_rata
         Allocate an incoming order among the resting orders at a price in proportion to their displayed quantity,
         instead of by time priority.
@@ -198,7 +198,7 @@ class LimitArguments(TypedDict, total=False):
     max_order_quantity: DecimalValue
     #: In one instrument: the maximum notional of an order.
     max_order_amount: DecimalValue
-    #: In one instrument: the maximum position, long or short.  The instrument needs the rule ``positions``.
+    #: In one instrument: the maximum position, long or short.  It turns on the instrument's rule ``positions``.
     max_position: DecimalValue
 
 

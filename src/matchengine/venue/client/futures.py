@@ -30,9 +30,9 @@ DEFAULT_BRACKETS: Final = (
 
 
 def unpinned_mark_note(symbol: str) -> str:
-    """What an operator has to know about a contract whose mark follows the last price."""
+    """What an operator has to know about a contract without a pinned mark."""
     return (
-        f"{symbol}: the mark is the last price, so traders can move it and liquidate each other; "
+        f"{symbol}: no position can be opened until the mark is pinned; "
         f"`matchengine futures mark {symbol} PRICE` pins it, and so does a flow when `matchengine up` starts"
     )
 
@@ -77,8 +77,7 @@ class FuturesClient(AdministrationClient):
         bracket is a cap, a maximum leverage and a maintenance rate.  Fees and rates are in millionths.  Safe to
         repeat; raises RefusedError for an invalid value.
 
-        The mark of a new contract is its last price, so traders can move it and liquidate each other, until
-        :meth:`set_mark` pins it.
+        A new contract opens no position until :meth:`set_mark` pins its mark.
         """
         terms = futures_pb2.ContractTerms(
             asset=asset,
@@ -104,7 +103,10 @@ class FuturesClient(AdministrationClient):
         await self._operate("ListContract", request, f"{symbol} may still be listed")
 
     async def set_mark(self, symbol: str, price: DecimalValue, *, replacing: DecimalValue = "") -> None:
-        """Pin a contract's mark price, or with ``""`` let it follow the last price; raises RefusedError if invalid.
+        """Pin a contract's mark price, or with ``""`` release it; raises RefusedError if invalid.
+
+        A released mark keeps its value, and new orders can only close positions until a venue's index or an operator
+        pins it again.
 
         A pin at another price than ``replacing`` stays.  So a program that feeds marks does not overwrite an
         operator's pin.  That raises no error: read the contract to see which mark is pinned.

@@ -38,7 +38,7 @@ def wire_contract(engine: MatchingEngine, market: ContractMarket, *, with_fundin
         instrument=wire_instrument(engine, instrument),
         terms=_wire_terms(contract),
         mark_price=format_mark(instrument, contract.mark) if contract.mark else "",
-        is_pinned=bool(contract.pinned_mark),
+        is_pinned=contract.is_pinned,
         last_price=format_price(instrument, contract.last_price) if contract.last_price else "",
         funding_rate=format_rare_units(contract.funding_rate, FUNDING_DECIMALS),
         next_funding_time=contract.funding_time,

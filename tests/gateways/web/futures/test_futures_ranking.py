@@ -91,9 +91,11 @@ def test_one_odd_trade_does_not_set_the_value_of_a_contract_whose_mark_is_not_pi
     friend = venue.client(next(bots).name)
     fund = venue.reader("alice").contracts().contracts[0].terms.fund_account
     student.list_contract("X-PERP", "1", "1", asset="USDT", fund_account=fund, maker_fee=0, taker_fee=0)
+    student.set_mark("X-PERP", "150")
     for number, (quantity, price) in enumerate([("50", "100"), ("1", "150")], 1):
         friend.new_order("X-PERP", SELL, quantity, price, cl_ord_id=number)
         student.new_order("X-PERP", BUY, quantity, price, cl_ord_id=number)
+    student.set_mark("X-PERP", "")
     assert Decimal(venue.reader(account).wallet().unrealized_profit) == 2500
     assert profits(rank([account])) == [-50]
 

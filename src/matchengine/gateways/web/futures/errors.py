@@ -59,6 +59,7 @@ _REJECTIONS: Final[Errors] = {
     "DUPLICATE_CLOSE": (-4130, _SECOND_CLOSE),
     "NO_LIQUIDITY": _NO_PRICE_IN_REACH,
     "BEYOND_COLLAR": _NO_PRICE_IN_REACH,
+    "NO_MARK": (-4140, "Invalid symbol status for opening position. The contract has no mark price."),
     "NOT_IN_THIS_PHASE": (-4141, "Symbol is closed."),
     "AMOUNT_OUT_OF_LIMITS": (-4164, "Order's notional must be no smaller than %s (unless you choose reduce only)."),
     "FOK_UNFILLED": (-5021, _FOK),
