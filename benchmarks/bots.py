@@ -250,6 +250,7 @@ class FuturesVenue(BotVenue):
         await super().open_market()
         accounts = {"fund_account": _FEE_ACCOUNT + 1, "fee_account": _FEE_ACCOUNT}
         await self.client.list_contract(self._INSTRUMENT, "1", "1", asset=_CASH, **accounts)
+        await self.client.set_mark(self._INSTRUMENT, _PRICE)
 
     async def fund(self, accounts: Sequence[int]) -> None:
         await super().fund(accounts)

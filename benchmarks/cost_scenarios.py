@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from benchmarks.flow import BATCH, CASH, FEE_ACCOUNT, PREVENT_SELF_TRADE, limit_order, listings, parts_of
-from benchmarks.futures_flow import FUND_ACCOUNT, FUNDING_INTERVAL_S, MARK_DECIMALS, TERMS, wallets
+from benchmarks.futures_flow import FUND_ACCOUNT, FUNDING_INTERVAL_S, MARK_DECIMALS, TERMS, pinned_mark, wallets
 from matchengine.exchange import codec
 from matchengine.exchange.codec import Attributes, CommandRecord, Conditions, FuturesTerms
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
@@ -151,6 +151,8 @@ def _require_acceptance(name: str, reports: Iterable[codec.ReportRecord | FullRe
 def _contracts() -> Iterator[bytes]:
     for symbol in (b"ONE-PERP", b"TWO-PERP"):
         yield pack_listing(codec.Definition(symbol, 0, 0, 1, 1), TERMS)
+    for number in (_INSTRUMENT, _OTHER_INSTRUMENT):
+        yield pinned_mark(number, _PRICE)
     yield from wallets((TRADER, OTHER, FUND_ACCOUNT), _FUNDS)
     yield from wallets((GAMBLER,), _PRICE // 10)
 

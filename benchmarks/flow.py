@@ -39,6 +39,8 @@ FEE_ACCOUNT = 0
 
 #: Of this many orders of a venue that may rest, one is a stop order and one an iceberg.
 SPECIAL, _STOP, _ICEBERG = 50, 0, 1
+#: The price at which every flow begins, in ticks.
+MIDDLE_PRICE = 10_000
 #: How far a stop price is from the order's limit, in ticks.
 _STOP_DISTANCE = 500
 PREVENT_SELF_TRADE = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
@@ -84,7 +86,7 @@ def kept[T](name: str, make: Callable[[], T]) -> T:
 def generated_flow(orders: int) -> Flow:
     """New orders around a moving price; each is followed by the cancel or the amendment of a recent one."""
     chance = random.Random(1)
-    commands, middle = [], 10_000
+    commands, middle = [], MIDDLE_PRICE
     for name in range(1, orders + 1):
         side = chance.choice((Side.BUY, Side.SELL))
         middle += chance.choice((-1, 0, 1))

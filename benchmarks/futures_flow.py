@@ -8,6 +8,7 @@ from benchmarks.flow import (
     CONTRACTS,
     FEE_ACCOUNT,
     MAKER_FEE,
+    MIDDLE_PRICE,
     SYMBOL,
     TAKER_FEE,
     limit_order,
@@ -46,7 +47,8 @@ def futures_settings() -> list[bytes]:
     listings = [
         pack_listing(codec.Definition(f"{SYMBOL}{number}-PERP".encode(), 0, 0, 1, 1), TERMS) for number in CONTRACTS
     ]
-    return [*settings(), *listings, *wallets(ACCOUNTS, _WALLET)]
+    marks = [pinned_mark(number, MIDDLE_PRICE) for number in CONTRACTS]
+    return [*settings(), *listings, *marks, *wallets(ACCOUNTS, _WALLET)]
 
 
 def many_positions(count: int) -> list[bytes]:
@@ -55,15 +57,18 @@ def many_positions(count: int) -> list[bytes]:
     terms = {"instrument": CONTRACTS[0], "cl_ord_id": 1, "price": _PRICE}
     orders = [limit_order(Side.SELL, account=ACCOUNTS[0], quantity=count, **terms)]
     orders += [limit_order(Side.BUY, account=account, quantity=1, **terms) for account in longs]
-    return [*futures_settings(), *wallets(longs, _PRICE // 10), *_batches(orders)]
+    return [*futures_settings(), mark_at(100), *wallets(longs, _PRICE // 10), *_batches(orders)]
 
 
 def mark_at(percent: int) -> bytes:
     """The batch that pins the mark of those positions at a share of their price."""
-    mark = _PRICE * 10**MARK_DECIMALS * percent // 100
-    return codec.pack_batch(
-        CommandRecord(FuturesCommand.SET_MARK, instrument=CONTRACTS[0], price=mark).pack(), KIND_RULES
-    )
+    return pinned_mark(CONTRACTS[0], _PRICE * percent // 100)
+
+
+def pinned_mark(contract: int, price: int) -> bytes:
+    """The batch that pins a contract's mark at a price in ticks."""
+    command = CommandRecord(FuturesCommand.SET_MARK, instrument=contract, price=price * 10**MARK_DECIMALS)
+    return codec.pack_batch(command.pack(), KIND_RULES)
 
 
 def wallets(accounts: Sequence[int], usd: int) -> list[bytes]:

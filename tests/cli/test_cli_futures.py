@@ -82,7 +82,9 @@ def test_a_position_is_opened_examined_and_liquidated():
                 done = run(command)
                 assert done.code == code and shown in words_in(done.err if code else done.out), done.out + done.err
         listing = run("futures add Q --asset USDT --fund-account 9 --tick 1 --lot 1")
-        assert "no position can be opened" in listing.err and "`matchengine futures mark Q PRICE` pins it" in listing.err
+        assert (
+            "no position can be opened" in listing.err and "`matchengine futures mark Q PRICE` pins it" in listing.err
+        )
         assert run("futures wallet --json").last["wallet"] == "497.50"
         *_, last = csv.DictReader(run("futures history --csv").out.splitlines())
         assert (last["kind"], last["amount"], last["wallet"]) == ("insurance_clear", "-10.00", "497.50")

@@ -25,6 +25,7 @@ def desk(gateway):
             await client.add_instrument("XYZ", "1", "1")
             await client.add_asset("USD", 2)
             await client.list_contract(CONTRACT, "1", "1", asset="USD", fund_account=9)
+            await client.set_mark(CONTRACT, "100")
             await client.set_exempt([2])
             await client.set_limits(1, CONTRACT, max_order_quantity="50")
             await client.deposit(1, "USD", "1000")

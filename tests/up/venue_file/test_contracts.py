@@ -122,10 +122,10 @@ async def test_the_next_run_makes_the_transfer_that_an_interrupted_one_has_left(
         assert await wallet_and_spot(at) == (130, 0)
 
 
-async def test_the_listing_of_a_contract_says_that_traders_can_move_its_mark(exchange):  # noqa: F811
+async def test_the_listing_of_a_contract_says_that_it_needs_a_mark(exchange):  # noqa: F811
     async with exchange() as at:
         (note,) = (await at.plan(SOL)).notes
-        assert "traders can move it" in note and "`matchengine futures mark SOLUSDT-PERP PRICE` pins it" in note
+        assert "no position can be opened" in note and "`matchengine futures mark SOLUSDT-PERP PRICE` pins it" in note
         await at.apply(SOL)
         assert (await at.plan(SOL)).notes == []
 

@@ -57,7 +57,7 @@ RULES = {
     "high_price": ("9.5", "PRICE_OUT_OF_LIMITS", [limit("1", "10"), limit("1", "20", stop_price="20")]),
     "min_quantity": ("2", "QUANTITY_OUT_OF_LIMITS", [limit("1", "9"), market("1"), market(amount="10")]),
     "max_quantity": ("3", "QUANTITY_OUT_OF_LIMITS", LARGE),
-    "min_amount": ("20", "AMOUNT_OUT_OF_LIMITS", [limit("1", "9"), market(amount="10")]),
+    "min_amount": ("20", "AMOUNT_OUT_OF_LIMITS", [limit("1", "9"), limit("1", "9", stop_price="20")]),
     "max_amount": ("35", "AMOUNT_OUT_OF_LIMITS", LARGE),
     "collar": ("1", "BEYOND_COLLAR", [market("20"), market(amount="200")]),
     "band": ("1", "BEYOND_BAND", [market(amount="200"), limit("20", "15", time_in_force=pb.TIME_IN_FORCE_IOC)]),
