@@ -109,7 +109,10 @@ async def test_every_rule_and_limit_reaches_the_exchange_in_its_unit_and_can_be_
         removed = 'band = ""\nclosed_at = "never"\nmaker_fee = 0\nprice_digits = 3\nreference_price = "6"\n'
         text = ACME + removed + account(more='limits = { blocked = false, ACME.max_position = "" }')
         assert await at.apply(text) == [
-            "band 5.00 -> none, closed_at 00:01:00 -> never, maker_fee -1 -> 0, price_digits 3, price_steps 0.00:0.10 -> none",
+            (
+                "band 5.00 -> none, closed_at 00:01:00 -> never, maker_fee -1 -> 0, price_digits 3, "
+                "price_steps 0.00:0.02 10.00:0.10 -> none"
+            ),
             "blocked true -> false",
             "in ACME, max_position 4 -> none",
         ]
