@@ -174,8 +174,8 @@ async def test_an_unexpected_error_ends_only_the_session_of_its_client(gateway, 
             else:
                 broken.setattr(execution, "command_of", fail)
                 alice.order("a", 1, "0.1", "1.00")
-                with suppress(ConnectionResetError):
-                    assert await asyncio.to_thread(alice.next) is None
+                logout = await asyncio.to_thread(alice.next)
+                assert (logout.type, logout.get(58)[:17]) == ("5", "an internal error")
         assert "ALICE: an unexpected error ends the session" in caplog.text
         assert "a mistake in the gateway" in caplog.text
         await log_on(alice, RESET)

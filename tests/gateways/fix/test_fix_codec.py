@@ -50,6 +50,30 @@ def test_a_message_with_one_changed_byte_is_never_accepted(position, change):
     assert types(Decoder(), bytes(damaged)) == []
 
 
+@pytest.mark.parametrize(("size", "chunk"), [(MAX_BODY_BYTES, 7), (2_000_000, 4096), (2_000_000, 10**7)])
+def test_of_a_long_message_only_the_first_fields_are_kept(size, chunk):
+    data = frame("V", pack([*HEADER, (34, 2), (58, size * "x")]))
+    data += ORDER
+    decoder = Decoder()
+    found = []
+    for start in range(0, len(data), chunk):
+        found += decoder.feed(data[start : start + chunk])
+        assert len(decoder._rest) < MAX_BODY_BYTES + 100
+    assert [(each.type, each.get(34), bool(each.fault)) for each in found] == [("V", "2", True), ("D", "2", False)]
+    assert decoder.garbled == 0
+
+
+def test_the_limit_of_a_message_is_exact():
+    fields = pack([*HEADER, (34, 2)])
+    room = MAX_BODY_BYTES - len(f"35=0|{fields}58=|")
+    data = b"".join(frame("0", fields + pack([(58, size * "x")])) for size in (room, room + 1, room))
+    assert [bool(each.fault) for each in Decoder().feed(data)] == [False, True, False]
+
+
+def test_a_short_message_that_claims_to_be_long_costs_only_itself():
+    assert types(Decoder(), ORDER.replace(b"\x019=", b"\x019=9999"), LOGON) == ["A"]
+
+
 @given(NOISE, NOISE)
 @example(b"8=FIX.4.4\x019=999999\x01", b"")
 @example(b"8=FIX.4.4\x019=16384\x01", b"")

@@ -80,7 +80,7 @@ async def test_a_refused_batch_ends_only_the_session_that_is_to_blame(neighbours
         here.bob.order("poison", 1, "0.1", "1.00")
         here.alice.order("a", 1, "0.1", "1.00")
         assert await hear(here.alice, 1) == [("8", "0", "a", "")]
-        assert await asyncio.to_thread(here.bob.next) is None
+        assert (await asyncio.to_thread(here.bob.next)).type == "5"
         here.alice.order("b", 1, "0.1", "1.00")
         assert await hear(here.alice, 1) == [("8", "0", "b", "")]
 

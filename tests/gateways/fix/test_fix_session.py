@@ -65,6 +65,56 @@ def test_a_connection_begins_with_a_logon_of_a_known_client():
         assert line.is_over
 
 
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [(20_000 * "x", "is above the limit of 16384 bytes"), ("a\x01b", "a field is not TAG=VALUE")],
+    ids=["too long", "without a tag"],
+)
+def test_a_message_that_would_never_be_readable_is_rejected_and_costs_only_itself(text, reason):
+    line = Line()
+    (answer,) = line.say("q", 2, *CANCEL_ALL, (58, text), shown=[45, 372, 373, 58])
+    assert answer.startswith("3 2 2 q 99 ")
+    assert reason in answer
+    assert line.got == []
+    assert line.say("q", 3, *CANCEL_ALL) == []
+    assert [message.number for message in line.got] == [3]
+
+
+def test_a_long_logon_is_refused_with_the_limit():
+    line = Line(logs_on=False)
+    line.say("A", 1, (98, 0), (108, 30), (553, 20_000 * "x"))
+    assert "above the limit of 16384 bytes" in line.connection.reason
+
+
+@pytest.mark.parametrize(
+    ("sent_again", "requests", "cause"),
+    [(b"", 6, "send it again, or a gap fill"), (b"8=FIX.4.4|9=5|35=0|10=000|", 2, "CheckSum(10) is wrong")],
+    ids=["nothing", "garbled"],
+)
+def test_a_gap_that_is_never_filled_ends_the_session_with_its_cause(sent_again, requests, cause):
+    line = Line(interval=1000)
+    answers = line.say("q", 3, *CANCEL_ALL)
+    for _ in range(requests):
+        line.connection.receive(sent_again.replace(b"|", b"\x01"), line.now)
+        line.now += 10 * SECOND
+        line.connection.tick(line.now)
+        answers += line.answers([58])
+    assert [answer[0] for answer in answers] == [*requests * "2", "5"]
+    line.wait(2)
+    assert line.connection.reason.startswith(f"message 2 is missing after {requests} ResendRequests; ")
+    assert line.connection.reason.endswith(cause)
+    assert answers[-1].endswith(line.connection.reason)
+
+
+def test_a_gap_that_is_filled_slowly_ends_no_session():
+    line = Line(interval=1000)
+    line.say("q", 5, *CANCEL_ALL)
+    for number in range(2, 5):
+        line.wait(35)
+        line.repeat("q", number, *CANCEL_ALL)
+    assert [message.number for message in line.got] == [4, 5]
+
+
 def test_a_client_is_logged_on_only_once():
     first = Line()
     second = Line(first.session, logs_on=False)

@@ -39,8 +39,11 @@ class FixConnection:
 
     def receive(self, data: bytes, now: int) -> list[Message]:
         """Take bytes; returns the messages for the application."""
+        garbled = self.decoder.garbled
         messages = self.decoder.feed(data)
         if self.session is not None:
+            if self.decoder.garbled > garbled:
+                self.session.note_garbled(self.decoder.fault)
             return self._process(self.session, messages, now)
         self.waiting += messages
         if not self.comp_id:

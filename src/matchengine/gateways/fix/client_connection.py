@@ -16,6 +16,8 @@ class ClientLink(asyncio.Protocol):
         self._is_paused = False
         #: When the connection began to end, or 0.
         self._closed = 0
+        #: Why this side has dropped the connection, or ``""``.
+        self._drop_reason = ""
         self._may_write = asyncio.Event()
         self._may_write.set()
 
@@ -42,6 +44,7 @@ class ClientLink(asyncio.Protocol):
             return  # uvloop would raise an error
         self._transport.write(data)
         if self._transport.get_write_buffer_size() > _MAX_UNREAD:
+            self._drop_reason = f"the client has left more than {_MAX_UNREAD} bytes unread"
             self._transport.abort()
 
     @property

@@ -4,10 +4,14 @@ Rules of this file.  A message whose length, checksum or first three fields are 
 answer: its sender learns of it by the gap in the numbers.  What is skipped ends at the next checksum field after the
 claimed length, because a wrong length says nothing about where the next message begins.  The decoder never keeps more
 than one message of the largest size.
+
+A message that is too long, or has a right checksum and a field without a tag, would be the same if it were sent again.
+So it is not garbled: its first fields are passed on with its ``fault``, and the session rejects it.
 """
 
 import re
 from collections.abc import Callable, Iterable, Sequence
+from itertools import takewhile
 from typing import Final
 from zlib import adler32
 
@@ -26,15 +30,18 @@ DATA_FIELDS: Final = {89: 93} | {tag: tag - 1 for tag in (91, 96, 213, *range(34
 type Fields = Iterable[tuple[int, str | int]]
 
 _BEGINNING: Final = b"8=FIX"
-_HEAD: Final = re.compile(rb"8=([^\x01]{1,16})\x019=([0-9]{1,6})\x01")
+_HEAD: Final = re.compile(rb"8=([^\x01]{1,16})\x019=([0-9]{1,10})\x01")
 #: No correct head is longer than this.
-_HEAD_BYTES: Final = 28
+_HEAD_BYTES: Final = 32
 _CHECKSUM: Final = re.compile(rb"10=[0-9]{3}\x01")
 #: The last field of a message, by its checksum.
 _ENDS: Final = [b"10=%03d\x01" % checksum for checksum in range(256)]
 _LATER_CHECKSUM: Final = re.compile(rb"\x0110=[0-9]{1,3}\x01")
 _CHECKSUM_BYTES: Final = 7
 _TAG: Final = re.compile(r"0|-?[1-9][0-9]{0,8}")
+_FIELD: Final = re.compile(rf"(?:{_TAG.pattern})=.*", re.DOTALL)
+#: What a Reject needs of the message that it answers.
+_IDENTITY: Final = frozenset({Tag.MsgSeqNum, Tag.SenderCompID, Tag.TargetCompID})
 
 
 class Message(msgspec.Struct, eq=False, gc=False):
@@ -59,6 +66,8 @@ class Message(msgspec.Struct, eq=False, gc=False):
     first_sent_monotonic: int = 0
     #: When this side has read it, by the monotonic clock.
     received_monotonic: int = 0
+    #: Why only its first fields could be read, or ``""``.
+    fault: str = ""
 
     @property
     def fields(self) -> Sequence[tuple[int, str]]:
@@ -80,13 +89,14 @@ class Message(msgspec.Struct, eq=False, gc=False):
 
 
 class Decoder:
-    """Finds messages in a stream of bytes.  ``garbled`` counts what was skipped.
+    """Finds messages in a stream of bytes.  ``garbled`` counts what was skipped, and ``fault`` says why.
 
     ``read(begin, body)`` makes a message of its BeginString and the fields from the type on, as :func:`parse` does.
     """
 
     def __init__(self) -> None:
         self.garbled = 0
+        self.fault = ""
         self.read: Callable[[str, str], Message | None] = parse
         self._rest = b""
         #: Whether the end of a garbled message has not come yet.
@@ -109,28 +119,56 @@ class Decoder:
         head = _HEAD.match(data, start)
         if head is None:
             is_incomplete = len(data) - start < _HEAD_BYTES and data.startswith(b"8="[: len(data) - start], start)
-            return start if is_incomplete else self._next_head(data, start)
+            return start if is_incomplete else self._next_head(data, start, "no BeginString(8) and BodyLength(9)")
         body, length = head.end(), int(head[2])
         if length > MAX_BODY_BYTES:
-            return self._next_head(data, start)
+            return self._behind_long(data, head, found)
         end = body + length
         behind = end + _CHECKSUM_BYTES
         if len(data) < behind:
             return start
         is_right = data[end:behind] == _end_of(data[start:end])
         if data[end - 1] != 1 or not (is_right or _CHECKSUM.match(data, end)):
-            self.garbled += 1
+            self._note_garbled(f"BodyLength(9) {length} is wrong")
             return self._behind_checksum(data, end - 1)
-        message = self.read(head[1].decode("latin-1"), data[body : end - 1].decode("latin-1")) if is_right else None
+        if not is_right:
+            self._note_garbled("CheckSum(10) is wrong")
+            return behind
+        begin = head[1].decode("latin-1")
+        text = data[body : end - 1].decode("latin-1")
+        message = self.read(begin, text) or _first_fields(
+            begin, text, "a field is not TAG=VALUE, or has a wrong length"
+        )
         if message is None:
-            self.garbled += 1
+            self._note_garbled("the header cannot be read")
         else:
             found.append(message)
         return behind
 
-    def _next_head(self, data: bytes, start: int) -> int:
-        """Where the next message may begin after ``start``."""
+    def _behind_long(self, data: bytes, head: re.Match[bytes], found: list[Message]) -> int:
+        """As :meth:`_advance`, for a message that claims to be too long."""
+        start = head.start()
+        length = int(head[2])
+        limit = head.end() + MAX_BODY_BYTES
+        if _LATER_CHECKSUM.search(data, start, limit):
+            return self._next_head(data, start, f"BodyLength(9) {length} is wrong")
+        if len(data) < limit:
+            return start
+        fault = f"BodyLength(9) {length} is above the limit of {MAX_BODY_BYTES} bytes; send less in one message"
+        whole_fields, _, _ = data[head.end() : limit].decode("latin-1").rpartition("\x01")
+        message = _first_fields(head[1].decode("latin-1"), whole_fields, fault)
+        if message is None:
+            return self._next_head(data, start, fault)
+        found.append(message)
+        return self._behind_checksum(data, limit - _CHECKSUM_BYTES)
+
+    def _note_garbled(self, fault: str) -> None:
         self.garbled += 1
+        self.fault = fault
+
+    def _next_head(self, data: bytes, start: int, fault: str) -> int:
+        """Where the next message may begin after what is garbled at ``start``."""
+        self._note_garbled(fault)
         found = data.find(_BEGINNING, start + 1)
         # The end of the data may be the first part of a beginning.
         return found if found >= 0 else max(start + 1, len(data) - len(_BEGINNING) + 1)
@@ -159,6 +197,20 @@ def parse(begin: str, body: str) -> Message | None:
         return None
     kind = fields.pop(0)
     return Message(begin, kind[1], dict(fields), fields) if kind[0] == 35 else None
+
+
+def _first_fields(begin: str, body: str, fault: str) -> Message | None:
+    """The message with a ``fault``, as far as it is plain fields; None unless these say which message it is."""
+    message = parse(begin, "\x01".join(takewhile(_is_plain_field, body.split("\x01"))))
+    if message is None or not _IDENTITY.issubset(message.values):
+        return None
+    message.fault = fault
+    return message
+
+
+def _is_plain_field(text: str) -> bool:
+    """Whether a text is a whole field.  A data field may go on behind a separator."""
+    return _FIELD.fullmatch(text) is not None and int(text.partition("=")[0]) not in DATA_FIELDS
 
 
 def _tag(text: str) -> int:

@@ -37,6 +37,8 @@ INVALID_TYPE: Final = SessionRejectReason(11, "Invalid MsgType")
 REPEATED: Final = SessionRejectReason(13, "Tag appears more than once")
 WRONG_ORDER: Final = SessionRejectReason(14, "Tag specified out of required order")
 WRONG_COUNT: Final = SessionRejectReason(16, "Incorrect NumInGroup count for repeating group")
+#: The code for any other reason, which Text (58) gives.
+OTHER: Final = 99
 
 
 class Problem(NamedTuple):

@@ -25,7 +25,7 @@ _NEAREST: Final = {
     # SecurityTradingStatus: price indication, as in the other auctions.
     326: {"21": "5", "22": "5"},
     # SessionRejectReason: Text has it.
-    373: {"13": "", "14": "", "16": ""},
+    373: {"13": "", "14": "", "16": "", "99": ""},
     # ExecRestatementReason: partial decline of OrderQty, and broker option.
     378: {"8": "5", "99": "4"},
 }

@@ -6,7 +6,8 @@ two sides disagree about the numbers, and the connection ends.  Messages of the 
 all others are replaced by a gap fill.  A ResendRequest and a Logout are answered whatever their number is, because each
 side may have to ask for something before it can deliver what the other has asked for.  A session that another process
 has begun also asks for messages that were processed there, because their answers may be lost.  No change of the numbers
-lets a message pass in silence: one that cannot be executed safely is answered without that.
+lets a message pass in silence: one that cannot be executed safely is answered without that.  A gap that the other
+side does not fill ends the connection, because every later cancel would wait behind it.
 """
 
 from collections import deque
@@ -17,7 +18,16 @@ import msgspec
 
 from matchengine.gateways.fix.client_clock import ClientClock
 from matchengine.gateways.fix.codec import BEGIN, Fields, Message, frame, pack
-from matchengine.gateways.fix.dictionary import COMP_ID, INVALID_TYPE, SENDING_TIME, WRONG_VALUE, Dictionary, Problem
+from matchengine.gateways.fix.dictionary import (
+    COMP_ID,
+    INVALID_TYPE,
+    OTHER,
+    SENDING_TIME,
+    WRONG_VALUE,
+    Dictionary,
+    Problem,
+    SessionRejectReason,
+)
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.tags import Tag
@@ -52,6 +62,9 @@ _WITHOUT_HEARTBEATS: Final = 30 * SECOND
 _LOGOUT: Final = 2 * SECOND
 #: After this time, what was not sent again is requested once more.
 _RESEND: Final = 10 * SECOND
+#: How often a missing message is requested; less often if the answers are garbled, because they will not change.
+_MAX_REQUESTS: Final = 6
+_MAX_GARBLED_REQUESTS: Final = 2
 #: How long the question what the other side has read waits for its answer, before it is asked again.
 _QUESTION: Final = 3 * SECOND
 #: Messages that are kept for a ResendRequest, and the rest of their row; older ones are replaced by a gap fill.
@@ -157,6 +170,9 @@ class FixSession:
         #: Messages that came too early; None for those that were answered at once.
         self._early: dict[int, Message | None] = {}
         self._asked = 0
+        #: How many ResendRequests in a row have brought nothing, and what was garbled since the first of them.
+        self._vain_requests = 0
+        self._garbling = ""
         #: How many messages the other side has rejected in this connection.
         self._rejections = 0
 
@@ -200,6 +216,7 @@ class FixSession:
         self.began = parse_time(logon.get(Tag.SendingTime))
         self._tested = 0
         self._left = self._asked = self._rejections = 0
+        self._note_progress()
         self._is_counting = True
         self._is_finishing = False
         self._clock = ClientClock(logon, now - waited)
@@ -287,7 +304,9 @@ class FixSession:
                 self.is_connected = False
             return
         if self._asked and now - self._asked >= _RESEND:
-            self._ask(now, self.unanswered)
+            self._ask_again(now)
+            if self._left:
+                return
         # A side that sends no heartbeats has to answer, too.  Otherwise it would seem to be here long after its end.
         interval = self._heartbeat or _WITHOUT_HEARTBEATS
         # One fifth more than the interval is for the way.
@@ -397,10 +416,21 @@ class FixSession:
             self._note_resending(message, now, has_advanced=expected != (self._answered, self.next_in))
         return found
 
+    def note_garbled(self, fault: str) -> None:
+        """Note why bytes were skipped, which may have been the answer to a ResendRequest."""
+        if self._asked:
+            self._garbling = fault
+
+    def _note_progress(self) -> None:
+        self._vain_requests = 0
+        self._garbling = ""
+
     def _note_resending(self, message: Message, now: int, *, has_advanced: bool) -> None:
         """Decide after a message whether the open ResendRequest has to be repeated, and when."""
         is_answer = message.get(Tag.PossDupFlag) == "Y" or message.type == SEQUENCE_RESET
         awaits_processed = self._answered < self._known and not is_answer
+        if has_advanced or not self._early:
+            self._note_progress()
         if not (self._early or awaits_processed):
             self._asked = 0
         elif is_answer and has_advanced:
@@ -578,11 +608,24 @@ class FixSession:
         self._asked = now
         self.send(RESEND_REQUEST, [(7, first), (16, 0)], now)
 
+    def _ask_again(self, now: int) -> None:
+        """Repeat a ResendRequest, or log out if later messages have waited for too many."""
+        if self.has_gap:
+            self._vain_requests += 1
+        max_requests = _MAX_GARBLED_REQUESTS if self._garbling else _MAX_REQUESTS
+        if self._vain_requests < max_requests:
+            self._ask(now, self.unanswered)
+            return
+        cause = f"what came was garbled: {self._garbling}" if self._garbling else "send it again, or a gap fill"
+        self.log_out(f"message {self.next_in} is missing after {self._vain_requests} ResendRequests; {cause}", now)
+
     def _end_too_low(self, number: int, now: int) -> None:
         self.log_out(too_low(self.next_in, number), now)
         self.is_connected = False
 
     def _problem(self, message: Message, now: int) -> Problem | None:
+        if message.fault:
+            return Problem(SessionRejectReason(OTHER, message.fault))
         if message.type not in _TYPES[self._begin]:
             return Problem(INVALID_TYPE)
         if message.type not in self.dictionary:
@@ -603,6 +646,8 @@ def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
     """What is wrong with a Logon whatever its session is, or ``""``."""
     if logon.begin not in _TYPES:
         return f"BeginString(8) {logon.begin} is not supported; use {' or '.join(_TYPES)}"
+    if logon.fault:
+        return f"invalid Logon: {logon.fault}"
     problem = dictionary.check(logon)
     if problem is not None:
         return f"invalid Logon: {problem.reason.text}, tag {problem.tag}"

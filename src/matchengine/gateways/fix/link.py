@@ -101,7 +101,7 @@ class FixLink(ClientLink):
         """See :class:`asyncio.Protocol`."""
         self._host.links.discard(self)
         if self._client is not None:
-            self._client.log_off(self, f"connection lost: {exc or 'closed by the client'}")
+            self._client.log_off(self, f"connection lost: {self._drop_reason or exc or 'closed by the client'}")
 
     # --- the gateway's side --------------------------------------------------------------------
 
