@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 from matchengine.errors import DeadlineError
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
 from matchengine.gateways.fix.first_reports import FirstReports
@@ -72,6 +73,8 @@ class ScriptedExchange:
         for command in commands:
             if command.HasField("new_order"):
                 self.record(command.new_order.text_id)
+            elif command.HasField("cancel_all"):
+                return [ReportRow(exec_type=ReportType.ALL_CANCELED)]
             else:
                 self.record_cancel(command.cancel.orig_text_id)
         return [ReportRow(account=1, sequence=len(self.reports))]

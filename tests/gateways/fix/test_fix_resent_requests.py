@@ -86,10 +86,11 @@ async def test_no_rejected_request_passes_for_a_success(market):
             alice.order("filled", 1, "0.2", PRICE)
             alice.order("filled", 1, "0.1", PRICE, symbol="BETA")
             alice.replace("filled", "open", 1, "0.2", "1.00")
-            for name in ("open", "filled"):
+        for name in ("open", "filled"):
+            with delayed():
                 alice.replace("replace", name, 1, "0.2", "1.00")
-                alice.cancel("cancel", name, 1)
-            cancel_all(alice)
+            alice.cancel("cancel", name, 2)
+        alice.send("q", (11, "all"), (530, 1), (60, format_time(time.time_ns())))
         assert await answers_of_next_gateway(here) == [
             "8: I 8 late",
             "j: filled",

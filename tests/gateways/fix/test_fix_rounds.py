@@ -14,12 +14,10 @@ from tests.gateways.fix.scripted_exchange import (
 )
 
 from matchengine.errors import DeadlineError
-from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND
 from matchengine.gateways.fix.used_names import UsedNames
 from matchengine.venue.client.windows import Window
-from matchengine.venue.typed_records import ReportRow
 
 LATE = "OUTSIDE_RECV_WINDOW"
 NO_ORDER = "the exchange has accepted no such order"
@@ -53,15 +51,14 @@ def record_ended(exchange):
 # --- a backlog shrinks -------------------------------------------------------------------------
 
 
-async def test_late_requests_of_all_kinds_share_one_round_and_read_no_order(exchange):
+async def test_late_orders_with_their_replacements_and_cancels_share_one_round_and_read_no_order(exchange):
     def quote(name):
         yield request("D", name, age_s=LATE_S)
         yield request("G", f"{name}b", {41: name}, age_s=LATE_S)
         yield cancel(f"{name}b", age_s=LATE_S)
-        yield request("q", "all", {530: "1"}, age_s=LATE_S)
 
-    heads = for_each(lambda name: [f"8 {name} 8", f"9 {name}b 8", f"9 cancel-{name}b 8", "r all"])
-    assert await answers_to(exchange, for_each(quote)) == [f"{head} {LATE}" for head in heads]
+    expected = for_each(lambda name: [f"8 {name} 8 {LATE}", f"9 {name}b 8 {LATE}", f"9 cancel-{name}b 8 UNKNOWN_ORDER"])
+    assert await answers_to(exchange, for_each(quote)) == expected
     assert exchange.trips == ["read", "numbers"]
 
 
@@ -103,9 +100,9 @@ async def test_one_rejection_that_needs_a_read_causes_none_for_the_others(exchan
 
 
 async def test_rejections_for_a_client_that_is_away_share_their_reads(exchange):
-    late = [cancel(name, age_s=LATE_S) for name in NAMES]
+    late = [request("G", f"{name}b", {41: name}, age_s=LATE_S) for name in NAMES]
     answers = await answers_to(exchange, lambda: record_ended(exchange), late, is_connected=False)
-    assert answers == [f"9 cancel-{name} 4 {LATE}" for name in NAMES]
+    assert answers == [f"9 {name}b 4 {LATE}" for name in NAMES]
     assert exchange.trips == ["read", "numbers", "read", "read"]
 
 
@@ -193,9 +190,36 @@ async def test_a_missed_deadline_rejects_only_the_late_requests_of_the_round(exc
     assert await answers_to(exchange, [late, request("D", "a")]) == [f"8 a 8 {LATE}", "0 a 0"]
 
 
-async def test_a_late_mass_cancel_with_poss_resend_is_not_called_rejected(exchange):
-    assert await answers_to(exchange, [request("q", "all", {530: "1"} | POSS_RESEND, age_s=LATE_S)]) == [f"j {LATE}"]
-    assert exchange.trips[0] == "numbers"
+@pytest.mark.parametrize("fields", [{}, POSS_RESEND])
+async def test_a_mass_cancel_has_no_window(exchange, fields):
+    assert await answers_to(exchange, [request("q", "all", {530: "1"} | fields, age_s=LATE_S)]) == ["r all"]
+    assert exchange.windows == [None]
+
+
+async def test_late_cancels_of_the_sessions_orders_share_one_commit_and_read_no_order(exchange):
+    orders = [request("D", name) for name in NAMES]
+    answers = await answers_to(exchange, orders, exchange.trips.clear, [cancel(name, age_s=LATE_S) for name in NAMES])
+    assert answers[len(orders) :] == [f"4 cancel-{name} 4" for name in NAMES]
+    assert exchange.trips == ["read", "commit"]
+
+
+async def test_a_late_cancel_knows_its_order_by_the_message_that_is_resent_before_it(exchange):
+    exchange.record("a")
+    messages = [request("D", "a", age_s=LATE_S, is_known=True), cancel("a", age_s=LATE_S)]
+    assert await answers_to(exchange, messages, reported=0) == ["0 a 0", "4 cancel-a 4"]
+
+
+@pytest.mark.parametrize(("named_s", "answer"), [(-1, "4 cancel-a 4"), (1, "9 cancel-a 1 UNKNOWN_ORDER")])
+async def test_a_late_cancel_hits_only_an_order_that_had_the_name_when_it_was_sent(exchange, named_s, answer):
+    late = cancel("a", age_s=LATE_S)
+    exchange.record("a", exchange_time=late.first_sent + named_s * SECOND)
+    exchange.record("a", "F", order_id=1, ord_status="1")
+    assert (await answers_to(exchange, [late], reported=0))[-1] == answer
+
+
+async def test_a_late_cancel_hits_an_order_that_its_client_has_heard_of_whatever_the_clocks_say(exchange):
+    exchange.record("a")
+    assert await answers_to(exchange, [cancel("a", age_s=LATE_S)]) == ["4 cancel-a 4"]
 
 
 # --- outcomes ----------------------------------------------------------------------------------
@@ -328,14 +352,6 @@ async def test_the_search_for_unused_names_is_bounded_however_long_the_history_i
 
 
 async def test_a_mass_cancel_is_answered_in_its_turn(exchange):
-    submit = exchange.submit
-
-    async def cancel_none(commands, window):
-        if commands[0].HasField("cancel_all"):
-            return [ReportRow(exec_type=ReportType.ALL_CANCELED)]
-        return await submit(commands, window)
-
-    exchange.submit = cancel_none
     messages = [request("D", "a"), request("q", "all", {530: "1"}), request("D", "b")]
     assert await answers_to(exchange, messages) == ["0 a 0", "r all", "0 b 0"]
 

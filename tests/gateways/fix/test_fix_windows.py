@@ -1,4 +1,4 @@
-"""A request is executed within its window or never, and is rejected only when that is certain."""
+"""An order is executed within its window or never, and is rejected only when that is certain.  Cancels are not."""
 
 # ruff: noqa: F811 - fixtures
 
@@ -7,6 +7,7 @@ import time
 from contextlib import contextmanager
 from unittest.mock import patch
 
+import pytest
 from tests.docs.page_blocks import run_by
 from tests.gateways.fix.test_fix_sessions import exchange_node, venue  # noqa: F401 - fixtures
 
@@ -14,6 +15,8 @@ import fix_client
 from matchengine.errors import DeadlineError
 from matchengine.gateways.fix.fix_session import SECOND
 from matchengine.gateways.fix.times import format_time
+from matchengine.gateways.fix.trader import FixTrader
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.client.gateway_client import GatewayClient
 
 LATE = "OUTSIDE_RECV_WINDOW"
@@ -29,8 +32,8 @@ def delayed():
         yield
 
 
-def cancel_all(client, *header):
-    client.send("q", *header, (11, "all"), (530, 7), (60, format_time(time.time_ns())))
+def cancel_all(client):
+    client.send("q", (11, "all"), (530, 7), (60, format_time(time.time_ns())))
 
 
 async def hear(client, count):
@@ -51,7 +54,7 @@ async def test_the_rejection_is_that_of_the_manual(venue):
         assert rejection.get(103) == "8"
 
 
-async def test_late_requests_are_rejected_in_their_order_and_hold_up_no_other(venue):
+async def test_late_orders_are_rejected_and_late_cancels_executed_in_their_order(venue):
     async with venue(recv_window_s=WINDOW_S) as here:
         alice = here.alice
         await here.log_on()
@@ -61,18 +64,56 @@ async def test_late_requests_are_rejected_in_their_order_and_hold_up_no_other(ve
             alice.replace("c", "a", 1, "0.2", "1.00")
             alice.cancel("d", "a", 1)
             cancel_all(alice)
-            cancel_all(alice, (97, "Y"))
         alice.order("e", 1, "0.1", "1.00")
-        assert await hear(alice, 7) == [
+        assert await hear(alice, 6) == [
             ("8", "0", "a", ""),
             ("8", "8", "b", LATE),
             ("9", "", "c", LATE),
-            ("9", "", "d", LATE),
-            ("r", "", "all", LATE),
-            ("j", "", "", LATE),
+            ("8", "4", "d", ""),
+            ("r", "", "all", ""),
             ("8", "0", "e", ""),
         ]
-        assert await here.open_orders() == ["a", "e"]
+        assert await here.open_orders() == ["e"]
+
+
+async def test_a_late_mass_cancel_ends_the_orders(venue):
+    async with venue(recv_window_s=WINDOW_S) as here:
+        await here.log_on()
+        here.alice.order("a", 1, "0.1", "1.00")
+        with delayed():
+            cancel_all(here.alice)
+        await here.until("r")
+        assert await here.open_orders() == []
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+async def test_a_cancel_that_stalls_on_its_way_to_the_leader_hits_only_its_order(
+    venue, exchange_node, monkeypatch, is_replaced
+):
+    submit = FixTrader._submit
+
+    async def stall(trader, commands, window):
+        if window is not None:
+            trader.waiting[0].first_sent_monotonic -= DELAY_S * SECOND
+            raise DeadlineError
+        if is_replaced:
+            async with ExchangeClient(exchange_node.served_at, account=commands[0].account) as other:
+                (ended,) = await other.cancel("a")
+                await other.new_order(ended.symbol, BUY, "0.1", "1.00", cl_ord_id="a")
+        return await submit(trader, commands, window)
+
+    async def stall_cancels(trader, commands, window):
+        return await (stall if commands[0].HasField("cancel") else submit)(trader, commands, window)
+
+    monkeypatch.setattr(FixTrader, "_submit", stall_cancels)
+    async with venue(recv_window_s=WINDOW_S) as here:
+        await here.log_on()
+        here.alice.order("a", 1, "0.1", "1.00")
+        await here.until("8")
+        here.alice.cancel("b", "a", 1)
+        answer = await here.until("9" if is_replaced else "8")
+        assert (answer.get(11), answer.get(58).partition(":")[0]) == ("b", "UNKNOWN_ORDER" if is_replaced else "")
+        assert await here.open_orders() == (["a"] if is_replaced else [])
 
 
 async def test_a_session_without_a_window_executes_what_is_late(venue):

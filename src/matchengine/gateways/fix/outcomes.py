@@ -70,6 +70,8 @@ class Outcomes:
             elif message.type == CANCEL:
                 # The report of a cancellation does not name the request if another gateway has executed that.
                 outcomes[message] = report
+            else:
+                self._feed.note_own(report.order_id)
         unexecuted = {message: self._not_executed(message) for message in await self._without_reports(to_read)}
         others = [message for message in to_read if message not in unexecuted]
         return {**outcomes, **unexecuted, **await read_together(self._read_outcome, others)}
@@ -111,7 +113,10 @@ class Outcomes:
         order = await self._order_changed_by(message)
         if order is None:
             return self._not_executed(message)
-        if message.type == CANCEL or await self._first_reports.is_in_order(message, order.order_id):
+        if message.type == CANCEL:
+            return order
+        if await self._first_reports.is_in_order(message, order.order_id):
+            self._feed.note_own(order.order_id)
             return order
         return _unknown(message, f"another request has given its ClOrdID(11) to order {order.order_id}")
 

@@ -37,6 +37,8 @@ class FixRequest(msgspec.Struct, eq=False, gc=False):
     command: pb.Command | None = None
     reason: str = ""
     is_held: bool = True
+    #: A cancel loses its window once it cannot hit a newer order.
+    has_window: bool = True
     #: Those of the order that it changes, once it is known to fit them.
     order_terms: FixTerms | None = None
 

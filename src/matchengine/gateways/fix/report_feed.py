@@ -78,11 +78,15 @@ class ReportFeed:
         self.account = account
         #: Of the last report in the account's feed that was sent.
         self.position = position
+        #: Of the last report that the client had read before this gateway took the session.
+        self.first_position = position
         self._last_known = last_known
         self._on_change = on_change
         self._refusals: list[str] = []
         self._market_ns = market_ns
         self.orders = OrderTracker()
+        #: The OrderIDs of the open orders that have their ClOrdIDs from this session.
+        self.own_orders = set[int]()
         self._recent = OrderedDict[str, ReportRow]()
         self.pending = PendingRequests()
         #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
@@ -110,6 +114,15 @@ class ReportFeed:
         """The last report of the order that had a ClOrdID last, if that has just ended in this market."""
         last = self._recent.get(name)
         return None if last is None or is_open(last) or last.symbol != symbol else last
+
+    def note_own(self, order_id: int) -> None:
+        """Remember that an order has its ClOrdID from this session, for as long as it is open."""
+        if order_id in self.orders.open:
+            self.own_orders.add(order_id)
+
+    def exchange_time_of(self, time_ns: int) -> int:
+        """A time of the gateway's clock as the exchange has it, or later.  A test venue's clock may be far ahead."""
+        return time_ns + max(0, self._market_ns() - time.time_ns())
 
     def note_rejected(self, name: str) -> None:
         """Remember that no order has got a ClOrdID, until a report has it."""
@@ -197,6 +210,7 @@ class ReportFeed:
                     if not is_in_contract(order):
                         orders.add(order)
         self.orders, self._held_by = orders, None
+        self.own_orders.intersection_update(orders.open)
         self._recent.clear()
         self.rejected.clear()
 
@@ -245,6 +259,8 @@ class ReportFeed:
             names = f"{name}\x0141={report.orig_text_id or report.orig_cl_ord_id}"
         if (before := self.orders.update(report)) is not None:
             report.side = before.side
+            if not is_open(report):
+                self.own_orders.discard(report.order_id)
         self._recent[name] = report
         self._recent.move_to_end(name)
         if len(self._recent) > _MAX_RECENT:
@@ -252,6 +268,7 @@ class ReportFeed:
         self.rejected.pop(name, None)
         if request is not None:
             self.pending.remove(request)
+            self.note_own(report.order_id)
             message = request.message
             if message.type == CANCEL:
                 names = f"{message.get(Tag.ClOrdID)}\x0141={name}"

@@ -21,6 +21,8 @@ from matchengine.venue.typed_records import ReportType
 
 #: The window of the bot's session.  It is short, so that most faults outlast it.
 WINDOW_MS: Final = 2_000
+#: The window of a cancel, which FIX executes however late it is.
+_NEVER_LATE_MS: Final = 10**12
 
 _CHANGES: Final = (ReportType.NEW, ReportType.TRADE, ReportType.CANCELED)
 _REJECTED: Final = "8"
@@ -72,7 +74,7 @@ class FixBot(Bot):
     async def cancel(self, client_id: str) -> None:
         """See :class:`Bot`."""
         if self.is_connected:
-            request = self._note_request(client_id, WINDOW_MS, is_cancel=True)
+            request = self._note_request(client_id, _NEVER_LATE_MS, is_cancel=True)
             self._send_request("F", request, [(11, self._new_client_id("CANCEL")), (41, client_id)])
 
     def _send_request(self, kind: str, request: SentRequest, body: Fields) -> None:
