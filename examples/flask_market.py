@@ -15,7 +15,7 @@ REJECTED = "8"
 
 app = Flask(__name__)
 # No open() here: each worker connects at its first call, so it also starts while the cluster is away.
-client = ExchangeClient(NODES, timeout_s=3, recv_window_s=10)
+client = ExchangeClient(NODES, timeout_s=3)
 reader = ExchangeReader(NODES, timeout_s=3)
 
 

@@ -27,7 +27,7 @@ def value(query, *arguments):
 
 
 cluster = ClusterIdentity(value("SELECT cluster FROM position"))
-client = ExchangeClient(NODES, tls=TLS, cluster=cluster, recv_window_s=10)
+client = ExchangeClient(NODES, tls=TLS, cluster=cluster)
 reader = ExchangeReader(NODES, tls=TLS, cluster=cluster)
 
 

@@ -14,7 +14,7 @@ from concurrent.futures import CancelledError, Future
 from contextlib import ExitStack, contextmanager, suppress
 from copy import copy
 from functools import wraps
-from typing import Any, Concatenate, Self, cast
+from typing import Any, Concatenate, Literal, Self, cast
 
 from matchengine.replication.client import client as machine
 from matchengine.replication.client.blocking import BlockingClient
@@ -285,7 +285,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         brief: bool = False,
         full: bool = False,
         cluster: ClusterIdentity | None = None,
-        recv_window_s: float | None = None,
+        recv_window_s: float | Literal["timeout"] | None = "timeout",
     ) -> None:
         client = exchange.ExchangeClient(
             addresses,

@@ -36,7 +36,7 @@ def test_the_clock_that_leaves_less_time_counts(left_ns):
 
 
 def test_a_shared_window_ends_with_the_first():
-    assert Window(1, 9).shared_with(Window(5, 2)) == Window(1, 2)
+    assert Window.shared([Window(1, 9), Window(5, 2)]) == Window(1, 2)
 
 
 def test_only_a_request_without_a_window_passes_while_the_leaders_clock_is_unknown():

@@ -17,11 +17,13 @@ from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import order_wire, windows
+from matchengine.venue.client.callers import MAX_BATCHED
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.lost_outcomes import OutcomeLostError
 from matchengine.venue.client.windows import LeaderClock, Window
 from matchengine.venue.server import exchange_services, order_entry
+from matchengine.venue.typed_commands import pack_commands
 
 SECOND = 10**9
 #: Longer than any test takes.  The tests let time pass by setting clocks.
@@ -136,18 +138,130 @@ async def test_an_order_that_reaches_the_log_after_its_window_is_refused_and_the
         with pytest.raises(DeadlineError):
             await buy(client)
         with pytest.raises(DeadlineError):
-            await client.apply(CANCEL)
-        assert (await (await client.submit(CANCEL))).status == SESSION_STATUS_LATE
-        assert [each.status async for each in client.slices(CANCEL)] == [SESSION_STATUS_LATE]
+            await client.apply(bid("a"))
+        assert (await (await client.submit(bid("a")))).status == SESSION_STATUS_LATE
+        assert [each.status async for each in client.slices(bid("a"))] == [SESSION_STATUS_LATE]
         assert not (await reader.order(cl_ord_id=1)).found
         stamps.ahead_s = 0
         assert (await buy(client))[0].order_id == 1
 
 
 async def test_without_a_window_an_order_is_executed_however_late(venue, stamps):
-    async with venue() as address, ExchangeClient(address) as client:
+    async with venue() as address, ExchangeClient(address, recv_window_s=None) as client:
         stamps.ahead_s = 10 * WINDOW_S
         assert (await buy(client))[0].order_id == 1
+
+
+async def open_orders(address):
+    async with ExchangeReader(address) as reader:
+        return [order.order_id async for page in reader.order_pages() for order in page.orders]
+
+
+def packed(commands, node):
+    return pack_commands(commands, node.machine.inner.engine.find_instrument)
+
+
+async def test_by_default_orders_and_amendments_have_the_window_of_the_timeout(venue, exchange_node, stamps):
+    async with venue() as address, ExchangeClient(address, timeout_s=WINDOW_S) as client:
+        stamps.ahead_s = WINDOW_S - 100
+        await buy(client)
+        stamps.ahead_s = WINDOW_S + 1
+        for call in (
+            lambda: buy(client, 2),
+            lambda: client.replace("ACME", 1, "2"),
+            lambda: client.send(cancel("1") + bid("a")),
+            lambda: client.apply(bid("a")),
+            lambda: client.apply(packed(cancel("1") + bid("2"), exchange_node)),
+            lambda: client.send(bid("a"), request_id="a"),
+        ):
+            with pytest.raises(DeadlineError):
+                await call()
+        assert count_orders(exchange_node) == 1
+
+
+async def test_by_default_bulk_calls_and_fundings_have_no_window(venue, exchange_node, stamps):
+    async with venue() as address, ExchangeClient(address, timeout_s=WINDOW_S) as client:
+        await client.add_asset("USD", 2)
+        stamps.ahead_s = WINDOW_S + 1
+        await client.deposit(1, "USD", "5")
+        await (await client.submit(bid("a")))
+        assert len([each async for each in client.slices(bid("b"))]) == 1
+        assert count_orders(exchange_node) == 2
+
+
+async def test_by_default_each_part_of_a_long_call_has_its_own_window(
+    venue, exchange_node, leader_clock, own_clock, monkeypatch
+):
+    take = ExchangeClient._take
+
+    def take_slowly(*arguments):
+        take(*arguments)
+        own_clock.ahead_s = leader_clock.ahead_s = own_clock.ahead_s + WINDOW_S - 100
+
+    monkeypatch.setattr(ExchangeClient, "_take", take_slowly)
+    commands = [bid(f"o{number}")[0] for number in range(2 * MAX_BATCHED + 1)]
+    async with venue() as address, ExchangeClient(address, timeout_s=WINDOW_S) as client:
+        await client.send(commands)
+        assert count_orders(exchange_node) == len(commands)
+
+
+async def test_the_default_window_fits_any_timeout(venue):
+    async with venue() as address, ExchangeClient(address, timeout_s=10**6) as client:
+        assert (await buy(client))[0].order_id == 1
+
+
+WAYS_TO_WITHDRAW = {
+    "cancel": lambda client, _: client.cancel(1),
+    "request id": lambda client, _: client.cancel(1, request_id="once"),
+    "mass cancel": lambda client, _: client.cancel_all(),
+    "reduce": lambda client, _: client.reduce("ACME", 1, "1"),
+    "apply": lambda client, _: client.apply(cancel("1")),
+    "packed": lambda client, node: client.apply(packed(cancel("1"), node)),
+}
+
+
+@pytest.mark.parametrize("options", [{"timeout_s": WINDOW_S}, {"recv_window_s": WINDOW_S}], ids=["default", "given"])
+@pytest.mark.parametrize("way", WAYS_TO_WITHDRAW)
+async def test_a_cancel_between_late_orders_is_not_too_late(venue, exchange_node, stamps, way, options):
+    async with venue() as address, ExchangeClient(address, **options) as client:
+        await buy(client)
+        stamps.ahead_s = WINDOW_S + 1
+        calls = (buy(client, 2), WAYS_TO_WITHDRAW[way](client, exchange_node), buy(client, 3))
+        outcomes = await asyncio.gather(*calls, return_exceptions=True)
+        assert [isinstance(each, DeadlineError) for each in outcomes] == [True, False, True]
+        stamps.ahead_s = 0
+        assert await open_orders(address) == []
+
+
+async def test_orders_and_cancels_that_are_in_time_share_a_batch(venue):
+    async with venue() as address, ExchangeClient(address) as client:
+        before = client.session.acknowledged
+        calls = [call for number in range(1, 20) for call in (buy(client, number), client.cancel(number))]
+        assert [reports[0].exec_type for reports in await asyncio.gather(*calls)] == 19 * ["0", "4"]
+        assert client.session.acknowledged == before + 1
+
+
+@pytest.mark.parametrize("has_given_up", [False, True])
+async def test_a_cancel_that_is_sent_again_stays_before_a_newer_order_with_its_id(
+    venue, stamps, on_arrival, has_given_up
+):
+    newer = []
+
+    def stall():
+        stamps.ahead_s = WINDOW_S + 1
+        client.timeout_s = 3 * WINDOW_S
+        if has_given_up:
+            canceling.cancel()
+        newer.append(asyncio.create_task(client.send(bid("a"))))
+
+    async with venue() as address, ExchangeClient(address, timeout_s=WINDOW_S) as client:
+        await client.send(bid("a"))
+        on_arrival(stall)
+        canceling = asyncio.create_task(client.cancel("a"))
+        with pytest.raises(DeadlineError):
+            await asyncio.create_task(buy(client))
+        assert [(report.exec_type, report.order_id) for report in await newer[0]] == [("0", 2)]
+        assert await open_orders(address) == [2]
 
 
 async def test_the_window_has_its_length_by_the_leaders_clock(venue, stamps):

@@ -156,7 +156,7 @@ async def test_a_heavy_caller_exhausts_only_its_own_share_of_ids(workers, monkey
 
 async def test_a_late_call_leaves_its_id_free_and_a_late_repetition_gets_the_reports(workers, monkeypatch):
     async with workers(recv_window_s=600) as (one, other, _):
-        monkeypatch.setattr(one, "_window", Window.from_now)
+        monkeypatch.setattr(one, "_call_window", Window.from_now)
         with pytest.raises(DeadlineError):
             await buy(one, "a")
         assert await buy(other, "a") == await buy(one, "a")

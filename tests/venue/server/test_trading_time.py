@@ -36,7 +36,8 @@ def venue(serving, make_node, monkeypatch):
     async def start():
         async with serving(node, exchange_services):
             here = [node.served_at]
-            async with ExchangeClient(here) as client, ExchangeReader(here) as reader:
+            # A jump of the clock would end the window of the next order.
+            async with ExchangeClient(here, recv_window_s=None) as client, ExchangeReader(here) as reader:
                 await client.add_instrument("ACME", "0.01", "1")
                 yield client, reader, node
 

@@ -43,7 +43,7 @@ async def fill_at_cluster(venue: RunningVenue, request: BotRequest, api_key: str
 
 
 async def _halt(addresses: list[str], symbols: Collection[str], undo: contextlib.AsyncExitStack) -> None:
-    client = await undo.enter_async_context(ExchangeClient(addresses, name="drill"))
+    client = await undo.enter_async_context(ExchangeClient(addresses, name="drill", recv_window_s=None))
     async with ExchangeReader(addresses) as reader:
         for symbol in symbols:
             phase = (await reader.instrument_status(symbol)).rules.phase

@@ -159,7 +159,7 @@ class Controls:
         await self._begin_phase(symbol, phase_of(phase))
 
     async def _begin_phase(self, symbol: str, phase: pb.Phase) -> None:
-        async with self._acting(), ExchangeClient(self._address, name="controls") as client:
+        async with self._acting(), ExchangeClient(self._address, name="controls", recv_window_s=None) as client:
             await client.set_rules(await self._listed(symbol), phase=phase)
 
     @asynccontextmanager
@@ -231,7 +231,7 @@ class Controls:
     @asynccontextmanager
     async def _setting(self, parameter: str) -> AsyncIterator[ExchangeClient]:
         """A client for a setting that no state of the market prevents, so a refusal is about this parameter."""
-        async with ExchangeClient(self._address, name="controls") as client:
+        async with ExchangeClient(self._address, name="controls", recv_window_s=None) as client:
             try:
                 yield client
             except RefusedError as error:

@@ -299,14 +299,13 @@ class FixSession:
             self._tested = 0
             if self._asked:
                 self._asked = now
+        is_resend_overdue = self._asked and now - self._asked >= _RESEND
+        if is_resend_overdue and not self._left:
+            self._ask_again(now)
         if self._left:
             if now - self._left >= _LOGOUT:
                 self.is_connected = False
             return
-        if self._asked and now - self._asked >= _RESEND:
-            self._ask_again(now)
-            if self._left:
-                return
         # A side that sends no heartbeats has to answer, too.  Otherwise it would seem to be here long after its end.
         interval = self._heartbeat or _WITHOUT_HEARTBEATS
         # One fifth more than the interval is for the way.

@@ -202,7 +202,9 @@ class FixGateway:
             }
             exchange = self._exchange = GatewayClient(config.nodes, brief=True, with_contracts=False, **options)
             await stack.enter_async_context(exchange)
-            log = SessionLog(await stack.enter_async_context(ExchangeClient(config.nodes, **options)))
+            log = SessionLog(
+                await stack.enter_async_context(ExchangeClient(config.nodes, recv_window_s=None, **options))
+            )
             # Its one stream has the reports of all clients, which are too many for a small window.
             shared = await stack.enter_async_context(self._reader(1, None))
             all_reports = shared.shared_reports(lambda: exchange.leader)

@@ -198,7 +198,9 @@ class BotFleet:
                 await asyncio.sleep(self._chance.uniform(*_LADDER_S))
 
     def _client(self, timeout_s: float, tls: str) -> ExchangeClient:
-        return ExchangeClient(self._addresses, account=DIRECT_ACCOUNT, name="bots", timeout_s=timeout_s, tls=tls)
+        return ExchangeClient(
+            self._addresses, account=DIRECT_ACCOUNT, name="bots", timeout_s=timeout_s, tls=tls, recv_window_s=None
+        )
 
     # --- judging ---------------------------------------------------------------------------
 

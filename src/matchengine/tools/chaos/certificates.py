@@ -60,7 +60,9 @@ class Certificates:
 
     async def grant_all(self, addresses: Sequence[str], timeout_s: float) -> None:
         """Grant all traders their accounts, before any client connects; raises NoLeaderError."""
-        async with ExchangeClient(addresses, name="grants", timeout_s=timeout_s, tls=self.operator) as client:
+        async with ExchangeClient(
+            addresses, name="grants", timeout_s=timeout_s, tls=self.operator, recv_window_s=None
+        ) as client:
             for name, accounts in self._grants.items():
                 await client.grant(name, accounts)
 

@@ -98,7 +98,7 @@ class Funder:
         return len(self._reasons) == len(self._outbox) and not self._unanswered_busts
 
     def _client(self) -> ExchangeClient:
-        return ExchangeClient(self._addresses, name="funder", timeout_s=_OPEN_S, tls=self._tls)
+        return ExchangeClient(self._addresses, name="funder", timeout_s=_OPEN_S, tls=self._tls, recv_window_s=None)
 
     def _add(self, instruction: pb.Funding) -> None:
         self._number += 1

@@ -123,7 +123,7 @@ class FuturesTraders:
         )
 
     def _client(self, tls: str) -> ExchangeClient:
-        return ExchangeClient(self._addresses, name="futures", timeout_s=_OPEN_S, tls=tls)
+        return ExchangeClient(self._addresses, name="futures", timeout_s=_OPEN_S, tls=tls, recv_window_s=None)
 
     async def _send(self, client: ExchangeClient, commands: Sequence[pb.Command]) -> None:
         self._sent.begin(commands)

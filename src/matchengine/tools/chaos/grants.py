@@ -93,7 +93,7 @@ class GrantChanges:
             await asyncio.sleep(0.1)
 
     def _client(self) -> ExchangeClient:
-        return ExchangeClient(self._addresses, name="grants", timeout_s=_OPEN_S, tls=self._tls)
+        return ExchangeClient(self._addresses, name="grants", timeout_s=_OPEN_S, tls=self._tls, recv_window_s=None)
 
     # --- judging ---------------------------------------------------------------------------
 

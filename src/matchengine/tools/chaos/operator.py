@@ -49,7 +49,9 @@ class ChaosOperator:
         """Change one instrument after the other, until cancelled."""
         while True:
             with contextlib.suppress(MatchEngineError):
-                async with ExchangeClient(self._addresses, name="operator", timeout_s=_OPEN_S, tls=self._tls) as client:
+                async with ExchangeClient(
+                    self._addresses, name="operator", timeout_s=_OPEN_S, tls=self._tls, recv_window_s=None
+                ) as client:
                     while True:
                         await pace(self._chance.uniform(*(_STOPPED_S if self._stopped else _TRADING_S)))
                         await self._next(client)

@@ -516,7 +516,9 @@ class _Run:
         """The ids of the next order and the next trade, found with two orders on a separate instrument."""
         addresses, tls = self._cluster_addresses(), self._certificates.operator
         account, timeout_s = self._options.clients + 1, self._options.recovery_s
-        async with ExchangeClient(addresses, account=account, name="probe", timeout_s=timeout_s, tls=tls) as client:
+        async with ExchangeClient(
+            addresses, account=account, name="probe", timeout_s=timeout_s, tls=tls, recv_window_s=None
+        ) as client:
             await client.add_instrument(_PROBE, TICK_SIZE, LOT_SIZE)
             reports = await client.new_order(_PROBE, SELL, "1", "1.00", cl_ord_id=2**62)
             reports += await client.new_order(_PROBE, BUY, "1", "1.00", cl_ord_id=2**62 + 1)
@@ -594,7 +596,9 @@ class _Run:
 
     async def _balances_without_orders(self) -> list[pb.Balance]:
         addresses, tls, timeout_s = self._cluster_addresses(), self._certificates.operator, self._options.recovery_s
-        async with ExchangeClient(addresses, name="closing", timeout_s=timeout_s, tls=tls) as client:
+        async with ExchangeClient(
+            addresses, name="closing", timeout_s=timeout_s, tls=tls, recv_window_s=None
+        ) as client:
             for symbol in self._market.listed:
                 await client.set_rules(symbol, phase=pb.PHASE_HALTED, cancel_orders=True)
         async with ExchangeReader(addresses, timeout_s=timeout_s, tls=tls) as reader:

@@ -160,7 +160,7 @@ class ChaosMarket:
             await asyncio.sleep(0.1)
 
     def _client(self) -> ExchangeClient:
-        return ExchangeClient(self._addresses, name="market", timeout_s=_OPEN_S, tls=self._tls)
+        return ExchangeClient(self._addresses, name="market", timeout_s=_OPEN_S, tls=self._tls, recv_window_s=None)
 
     async def _next_round(self, client: ExchangeClient) -> None:
         first = len(self.listed) // self._at_once * self._at_once
@@ -249,7 +249,13 @@ class Trader:
             while not stop.is_set():
                 name = f"trader-{self.number}"
                 client = ExchangeClient(
-                    self._addresses, account=self.number, name=name, timeout_s=_OPEN_S, window=_WINDOW, tls=self._tls
+                    self._addresses,
+                    account=self.number,
+                    name=name,
+                    timeout_s=_OPEN_S,
+                    window=_WINDOW,
+                    tls=self._tls,
+                    recv_window_s=None,
                 )
                 try:
                     async with client:

@@ -83,7 +83,7 @@ async def run_demo(
             await cluster.start()
             async with (
                 _page(cluster, directory),
-                ExchangeClient(cluster.addresses, name="demo") as client,
+                ExchangeClient(cluster.addresses, name="demo", recv_window_s=None) as client,
                 ExchangeReader(cluster.addresses) as reader,
             ):
                 return await _Demo(cluster, client, reader, screen).run(seconds, seed, rate)

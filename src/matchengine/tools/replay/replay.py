@@ -195,7 +195,7 @@ async def _run_on_nodes(options: ReplayOptions, workload: ReplayWorkload, plan: 
         try:
             await cluster.start()
             async with (
-                ExchangeClient(cluster.addresses, name="replay", window=options.window) as client,
+                ExchangeClient(cluster.addresses, name="replay", window=options.window, recv_window_s=None) as client,
                 ExchangeReader(cluster.addresses) as reader,
             ):
                 return await ClusterRun(workload, plan, cluster, client, reader).run()

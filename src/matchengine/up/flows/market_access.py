@@ -201,7 +201,9 @@ class ClusterAccess:
 
     async def _connect(self) -> tuple[ExchangeClient, ExchangeReader]:
         if self._connection is None:
-            client = await self._closing.enter_async_context(ExchangeClient(self._addresses, name=FLOW_SESSION))
+            client = await self._closing.enter_async_context(
+                ExchangeClient(self._addresses, name=FLOW_SESSION, recv_window_s=None)
+            )
             reader = await self._closing.enter_async_context(ExchangeReader(self._addresses))
             self._connection = client, reader
         return self._connection

@@ -72,7 +72,7 @@ async def found_in_the_past(
         stack.push_async_callback(node.stop)
         stack.callback(asyncio.create_task(_tell_progress(clock, end_ns, on_event)).cancel)
         # A session opens only after the entry that founds the cluster, which `declare` must not read earlier.
-        async with ExchangeClient(founder.address, name="past"):
+        async with ExchangeClient(founder.address, name="past", recv_window_s=None):
             await declare()
         clock.add(ExchangeTimer(node))
         access = NodeAccess(node, read_floor)

@@ -70,7 +70,7 @@ async def run_market(
     """
     async with (
         ExchangeReader(addresses, tls=tls) as reader,
-        ExchangeClient(addresses, name="market", tls=tls) as client,
+        ExchangeClient(addresses, name="market", tls=tls, recv_window_s=None) as client,
     ):
         instrument = await _find_instrument(reader, client, symbol)
         agents = Agents(settings, instrument.instrument, _ticks(price, instrument))

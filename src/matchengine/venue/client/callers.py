@@ -58,6 +58,12 @@ class Caller[R: (pb.Report, ReportRow)](Call[list[R]]):
         self.succeed(self.reports)
 
 
+class UntimedCaller(Caller[pb.Report]):
+    """A caller that shares no batch with orders, because it must neither be late nor be overtaken."""
+
+    __slots__ = ()
+
+
 class Recipients[R: (pb.Report, ReportRow)]:
     """The callers whose commands were executed in one batch; those that have their reports are removed."""
 

@@ -6,6 +6,7 @@ doubt, a deadline comes out too early, because a request that is refused can saf
 """
 
 import time
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -45,9 +46,12 @@ class Window(msgspec.Struct, frozen=True, gc=False):
         """Whether a request with this window is late."""
         return time.monotonic_ns() >= self.monotonic_ns or time.time_ns() >= self.wall_ns
 
-    def shared_with(self, other: Window) -> Window:
+    @classmethod
+    def shared(cls, windows: Sequence[Window]) -> Window:
         """The window of requests that are executed together or not at all."""
-        return Window(min(self.monotonic_ns, other.monotonic_ns), min(self.wall_ns, other.wall_ns))
+        monotonic_ns = min([window.monotonic_ns for window in windows])
+        wall_ns = min([window.wall_ns for window in windows])
+        return cls(monotonic_ns, wall_ns)
 
 
 class LeaderClock:

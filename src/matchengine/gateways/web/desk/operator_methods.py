@@ -63,7 +63,12 @@ async def _session(desk: Desk, call: Call, purpose: str = "") -> AsyncIterator[E
     settings = desk.server.settings
     name = await _admit(desk, call) + purpose
     async with ExchangeClient(
-        settings.addresses, tls=settings.tls, name=name, timeout_s=TIMEOUT_S, cluster=desk.server.reader.cluster
+        settings.addresses,
+        tls=settings.tls,
+        name=name,
+        timeout_s=TIMEOUT_S,
+        cluster=desk.server.reader.cluster,
+        recv_window_s=None,
     ) as client:
         yield client
 
