@@ -89,16 +89,14 @@ class DirectoryCopy:
 
     def _entries_at(self, path: Path) -> Iterator[_Entry]:
         """Sockets, pipes and devices are left out, because they lead to other programs."""
-        real = Path(os.path.realpath(path))
-        if (
-            (real != path and real.is_relative_to(self._original))
-            or real in self._writable
-            or not os.access(path, os.R_OK)
-        ):
+        is_link = path.is_symlink() or path.is_junction()
+        real = Path(os.path.realpath(path)) if is_link else path
+        leads_inside = is_link and real.is_relative_to(self._original)
+        if leads_inside or real in self._writable or not os.access(path, os.R_OK):
             yield _Entry(path, target=real)
         elif path.is_file():
             yield _Entry(path, path.stat().st_size)
-        elif path.is_dir() and (real != path or _is_environment(path)):
+        elif path.is_dir() and (is_link or _is_environment(path)):
             yield _Entry(path, target=real)
         elif path.is_dir():
             yield _Entry(path)
