@@ -8,9 +8,10 @@ from itertools import count
 import pytest
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import NewerVersionError, NotLeaderError, RefusedError
-from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
+from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL, NEWEST_LIBRARY_LEVEL, Levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
@@ -106,7 +107,7 @@ async def test_a_later_start_raises_no_users_level_and_a_founder_can_be_held_low
     await node.stop()
     again = await nodes.led("a", machine=program(), address=address)
     assert await level_told(again) == 1
-    assert again.feature_levels.active == Levels(NEW.library, 1)
+    await until(lambda: again.feature_levels.active == Levels(NEW.library, 1), "the library's level rises")
     assert (await again.feature_levels.upgrade(None)).after == NEW
     assert await level_told(again) == NEW.machine
 
@@ -117,7 +118,7 @@ async def test_levels_rise_when_every_member_can_and_then_no_older_version_joins
     with pytest.raises(RefusedError, match=rf"b at {old.config.address} executes up to \d+\.2"):
         await leader.feature_levels.upgrade(NEW)
     done = await leader.feature_levels.upgrade(None)
-    assert (done.before, done.after) == (Levels(NEW.library, 0), Levels(NEW.library, 2))
+    assert (done.before, done.after) == (Levels(MIN_LIBRARY_LEVEL, 0), Levels(NEW.library, 2))
     await old.wait_applied(done.index)
     assert old.feature_levels.active == done.after
     with pytest.raises(RefusedError, match=r"c at .* executes feature levels up to \d+\.1, and the cluster's is"):

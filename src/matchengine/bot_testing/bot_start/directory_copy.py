@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from matchengine.errors import InputError
+from matchengine.util import system
 
 _MAX_FILES: Final = 20_000
 _MAX_BYTES: Final = 2**30
@@ -125,9 +126,7 @@ class DirectoryCopy:
         if entry.target is not None:
             leads_into_copy = entry.target != entry.path and entry.target.is_relative_to(self._original)
             target = self._in_copy(entry.target) if leads_into_copy else entry.target
-            # Windows lets only some users make links.  `translate` then still finds the bot's environment.
-            with suppress(OSError):
-                copy.symlink_to(target, entry.path.is_dir())
+            system.try_link(copy, target)
         elif entry.path.is_dir():
             copy.mkdir()
         else:

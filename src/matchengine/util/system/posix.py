@@ -265,6 +265,12 @@ def return_freed_memory() -> None:
 INTERRUPTED_EXIT_CODE: Final[int] = -signal.SIGINT
 
 
+def try_link(link: Path, target: Path) -> None:
+    """Make a symbolic link, if this user and this file system can."""
+    with suppress(OSError):
+        link.symlink_to(target)
+
+
 def start_process(
     command: Sequence[str],
     environment: Mapping[str, str],

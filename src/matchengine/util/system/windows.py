@@ -262,6 +262,12 @@ if kernel32.AttachConsole(int(sys.argv[1])):
 _jobs: Final[weakref.WeakKeyDictionary[subprocess.Popen[bytes], int]] = weakref.WeakKeyDictionary()
 
 
+def try_link(link: Path, target: Path) -> None:
+    """Only an administrator can, or any user in developer mode.  A link to a directory is a kind of its own."""
+    with suppress(OSError):
+        link.symlink_to(target, target_is_directory=not target.is_file())
+
+
 def start_process(
     command: Sequence[str],
     environment: Mapping[str, str],
