@@ -308,6 +308,8 @@ class _History:
         if roll < 0.55:
             return operation(FuturesCommand.SET_MARK, 0, instrument=number)
         if roll < 0.75:
+            # Only a batch of commands lets happen what is due.
+            self.time = self.engine.time
             frozen = [each for each in TRADERS if self.engine.is_frozen(each)]
             return pack_freeze(chance.choice(frozen or TRADERS), is_frozen=not frozen)
         if roll < 0.92:
