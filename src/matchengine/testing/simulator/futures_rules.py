@@ -134,8 +134,15 @@ class _Contract:
     brackets: Sequence[Bracket] = ()
     last_price: int = 0
     mark: int = 0
+    is_pinned: bool = False
+    has_fixed_marks: bool = False
     funding_rate: int = DEFAULT_FUNDING_RATE
     orders: dict[int, FullReport] = field(default_factory=dict)
+
+    def follow_last_price(self) -> None:
+        """Below the level FIXED_MARKS, a mark that is not pinned is the last price."""
+        if not (self.is_pinned or self.has_fixed_marks):
+            self.mark = self.last_price * self.marks_per_tick
 
     def value(self, lots: int) -> int:
         return _cut(lots * self.mark * self.unit, self.marks_per_tick)
@@ -239,6 +246,7 @@ class RequiredMargin(_FuturesChecker):
             contract = self._contracts.setdefault(number, _Contract(listed.unit, listed.marks_per_tick))
             # The desk never lowers the rates, so a liquidation that was due just before a listing is also due after it.
             contract.brackets = listed.terms.brackets
+            contract.has_fixed_marks = batch.state.has_fixed_marks
         has_rules = batch_header(batch.data).kind == KIND_RULES
         by_time = _count_by_time(batch) if has_rules else 0
         for report in batch.reports[:by_time]:
@@ -258,6 +266,8 @@ class RequiredMargin(_FuturesChecker):
             if command.type == FuturesCommand.SET_MARK:
                 contract = self._contracts[command.instrument]
                 contract.mark = command.mark or contract.mark
+                contract.is_pinned = bool(command.mark)
+                contract.follow_last_price()
             elif command.type == FuturesCommand.SET_FUNDING_RATE:
                 self._contracts[command.instrument].funding_rate = command.funding_rate
             elif command.type == FuturesCommand.SET_EXEMPT and command.is_exempt:
@@ -296,6 +306,7 @@ class RequiredMargin(_FuturesChecker):
             return self._fault_of_liquidation(report.account, position) if is_liquidation else ""
         if report.exec_type == ExecType.TRADE:
             contract.last_price = report.last_px
+            contract.follow_last_price()
         before = position.orders.pop(report.order_id, None)
         contract.orders.pop(report.order_id, None)
         only_lowers = before is not None and before.price == report.price and before.leaves_qty >= report.leaves_qty
