@@ -9,11 +9,10 @@ client from the thread that runs the node's event loop, because the node could n
 # ruff: noqa: SLF001 - the classes of this file share the thread of a client
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
 from contextlib import ExitStack, contextmanager, suppress
 from copy import copy
-from functools import wraps
 from typing import Any, Concatenate, Literal, Self, cast
 
 from matchengine.replication.client import client as machine
@@ -26,7 +25,6 @@ from matchengine.store.blocking import Lease, StoreClient
 from matchengine.v1 import exchange_pb2
 from matchengine.v1.journal_pb2 import CandlePage, MovementPage, ReportPage, TradePage
 from matchengine.venue.client import exchange, feeds
-from matchengine.venue.client.fee_warnings import collect_fee_warnings, warn_caller
 from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.client.journal_queries import next_after
 
@@ -35,25 +33,6 @@ __all__ = ["Client", "ExchangeClient", "ExchangeReader", "Lease", "MachineClient
 
 _blocking = BlockingClient.calling
 _iterating = BlockingClient.iterating
-
-
-def _blocking_with_warnings[**P, T](
-    method: Callable[Concatenate[exchange.ExchangeClient, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[BlockingClient[exchange.ExchangeClient], P], T]:
-    """Like ``_blocking``, but warns of fees on the caller's thread, because only that has the caller's line."""
-
-    @wraps(method)
-    def call(self: BlockingClient[exchange.ExchangeClient], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        async def collect() -> tuple[T, dict[str, str]]:
-            with collect_fee_warnings() as found:
-                return await method(self._client, *args, **kwargs), found
-
-        result, found = self.run(collect())
-        for text in found.values():
-            warn_caller(text)
-        return result
-
-    return call
 
 
 class _BlockingSession[S: SessionClient[Any, Any], C, A](BlockingClient[S]):
@@ -311,11 +290,11 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     reduce = _blocking(exchange.ExchangeClient.reduce)
     replace = _blocking(exchange.ExchangeClient.replace)
     add_instrument = _blocking(exchange.ExchangeClient.add_instrument)
-    change_instrument = _blocking_with_warnings(exchange.ExchangeClient.change_instrument)
+    change_instrument = _blocking(exchange.ExchangeClient.change_instrument)
     delist_instrument = _blocking(exchange.ExchangeClient.delist_instrument)
-    set_rules = _blocking_with_warnings(exchange.ExchangeClient.set_rules)
+    set_rules = _blocking(exchange.ExchangeClient.set_rules)
     set_limits = _blocking(exchange.ExchangeClient.set_limits)
-    set_fees = _blocking_with_warnings(exchange.ExchangeClient.set_fees)
+    set_fees = _blocking(exchange.ExchangeClient.set_fees)
     set_many_limits = _blocking(exchange.ExchangeClient.set_many_limits)
     set_calendar = _blocking(exchange.ExchangeClient.set_calendar)
     assign_calendar = _blocking(exchange.ExchangeClient.assign_calendar)
@@ -325,7 +304,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     revoke = _blocking(exchange.ExchangeClient.revoke)
     change_gateway_sessions = _blocking(exchange.ExchangeClient.change_gateway_sessions)
     add_asset = _blocking(exchange.ExchangeClient.add_asset)
-    set_assets = _blocking_with_warnings(exchange.ExchangeClient.set_assets)
+    set_assets = _blocking(exchange.ExchangeClient.set_assets)
     deposit = _blocking(exchange.ExchangeClient.deposit)
     transfer = _blocking(exchange.ExchangeClient.transfer)
     withdraw = _blocking(exchange.ExchangeClient.withdraw)

@@ -10,6 +10,7 @@ from matchengine.exchange.levels import (
     ACCOUNT_FEES,
     BALANCES,
     CONDITIONS,
+    FROZEN_SPOT_ORDERS,
     KEPT_CHOICES,
     LIMITED_AMOUNTS,
     LOSS_ACTIVATIONS,
@@ -20,6 +21,7 @@ from matchengine.exchange.money_codec import (
     FundingRequest,
     pack_asset,
     pack_bust,
+    pack_freeze,
     pack_funding,
     pack_naming,
 )
@@ -216,6 +218,9 @@ class MoneyMarket(Market):
             yield from ((packed, time) for packed in self._own_rates())
         if engine.level >= ACCOUNT_FEES and self.chance.random() < 0.02:
             yield from ((packed, time) for packed in self._other_fee_terms(engine))
+        if engine.level >= FROZEN_SPOT_ORDERS and self.chance.random() < 0.05:
+            account = self.pick(engine.frozen_accounts() or self.accounts)
+            yield pack_freeze(account, is_frozen=not engine.is_frozen(account)), time
 
     def _own_rates(self):
         """Batches that set or remove the fee rates of some accounts, whatever orders those have open."""

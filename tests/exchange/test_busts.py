@@ -163,11 +163,11 @@ def test_the_cover_buys_whole_lots_from_a_seller_and_pays_for_the_fee_account(ve
     assert (venue.has(0, ACME), venue.has(SELLER, ACME), venue.has(SELLER)) == ((1, 0), (39, 0), (8_90, 0))
 
 
-@pytest.mark.parametrize(("spent", "lots", "paid"), [(15, 1, 9_90), (396_15, 40, 396_15)])
+@pytest.mark.parametrize(("spent", "lots", "paid"), [(16, 1, 9_90), (396_16, 40, 396_16)])
 def test_the_cover_buys_whole_lots_for_a_rebate_and_pays_what_the_last_lot_leaves(venue, spent, lots, paid):
     venue.rules((Rule.MAKER_FEE, -400))
     trade(venue)
-    assert venue.has(SELLER) == (396_15, 0)
+    assert venue.has(SELLER) == (396_16, 0)
     venue.fund(transfer(SELLER, 7, USD, spent))
     venue.give(OTHER, USD, 1000_00)
     assert not venue.bust(1, cover=OTHER).reason
@@ -279,7 +279,7 @@ def test_a_position_is_corrected_in_the_units_of_today(venue):
     venue.execute(instrument_batch(b"ACME", lot=10, reserved=Listing.CHANGE))
     assert venue.bust(2).reason == Reason.UNITS_DO_NOT_FIT
     assert not venue.bust(1).reason
-    assert venue.engine.position(BUYER, 2) == replace(NO_POSITION, bought=1, bought_amount=9_90, quote_fees=6)
+    assert venue.engine.position(BUYER, 2) == replace(NO_POSITION, bought=1, bought_amount=9_90, quote_fees=4)
     assert venue.has(BUYER, ACME) == (10, 0)
 
 

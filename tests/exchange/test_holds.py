@@ -75,13 +75,13 @@ def test_an_amendment_needs_the_difference(partly_filled):
     (refused,) = partly_filled.send(replace(1, 100, 30_00))
     assert shortfall(refused) == (1800_90, 1603_80)
     partly_filled.send(replace(1, 100, 9_50))
-    assert partly_filled.has(BUYER) == (1033_51, 570_29)
+    assert partly_filled.has(BUYER) == (1033_52, 570_28)
 
 
-def test_the_fee_of_an_order_is_rounded_up_once_however_it_is_split(venue):
+def test_the_fee_of_an_order_is_rounded_once_however_it_is_split(venue):
     venue.give(BUYER, USD, 30_02)
     venue.send(new(1, BUY, 3, 10_00))
-    assert costs(sell(venue, *[(1, 10_00)] * 3)) == [(1, 10_01), (1, 10_00), (1, 10_00)]
+    assert costs(sell(venue, *[(1, 10_00)] * 3)) == [(1, 10_00), (1, 10_00), (1, 10_01)]
     assert venue.has(BUYER) == (1, 0)
 
 
@@ -89,7 +89,7 @@ def test_a_market_buy_takes_whole_lots_while_its_money_lasts(venue):
     venue.give(BUYER, USD, 100_00)
     sell(venue, (5, 9_00), (20, 12_00))
     told = venue.send(market(1, BUY, 10))
-    assert costs(told) == [(5, 45_03), (4, 48_02)]
+    assert costs(told) == [(5, 45_02), (4, 48_03)]
     assert (told[-1].exec_type, told[-1].reason) == (ExecType.CANCELED, Reason.INSUFFICIENT_FUNDS)
     assert venue.has(BUYER) == (6_95, 0)
 
@@ -157,8 +157,8 @@ def test_a_stop_buy_holds_at_its_stop_price_and_buys_what_it_can_pay(venue):
     sell(venue, (20, 12_00))
     venue.send(stop_buy(1, 10, 11_00))
     assert venue.has(BUYER) == (0, 110_06)
-    assert costs(print_at(venue, 11_00)) == [(9, 108_06)]
-    assert venue.has(BUYER) == (2_00, 0)
+    assert costs(print_at(venue, 11_00)) == [(9, 108_05)]
+    assert venue.has(BUYER) == (2_01, 0)
 
 
 def test_two_oco_legs_hold_the_larger_amount_until_one_trades(venue):
@@ -166,7 +166,7 @@ def test_two_oco_legs_hold_the_larger_amount_until_one_trades(venue):
     venue.send(new(1, BUY, 10, 9_00), terms(stop=11_00, partner=1) + new(2, BUY, 10, 11_00, kind=OrdType.STOP_LIMIT))
     assert venue.has(BUYER) == (0, 110_06)
     sell(venue, (4, 9_00))
-    assert venue.has(BUYER) == (110_06 - 36_01 - 54_03, 54_03)
+    assert venue.has(BUYER) == (110_06 - 36_01 - 54_02, 54_02)
 
 
 @pytest.mark.parametrize("display", [0, 10])
@@ -179,7 +179,7 @@ def test_a_buy_in_an_auction_holds_its_hidden_part_too_and_is_a_maker(venue, dis
     sell(venue, (100, 10_20))
     venue.rules((Rule.PHASE, Phase.CONTINUOUS))
     assert [quantity for quantity, _ in costs(venue.told)] == ([10] * 10 if display else [100])
-    assert venue.has(BUYER) == (1050_53 - 1020_21, 0)
+    assert venue.has(BUYER) == (1050_53 - 1020_20, 0)
 
 
 def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
@@ -237,8 +237,8 @@ def test_the_last_release_of_an_order_follows_its_trades(venue):
     assert [(each.balance.free, each.balance.locked) for each in told] == [
         (0, 100_05),
         (2_00, 80_04),
-        (3_50, 50_02),
-        (53_52, 0),
+        (3_50, 50_03),
+        (53_53, 0),
     ]
 
 

@@ -98,8 +98,8 @@ def audited(step=None, place=0, change=None):
             "asset 1: the movements between accounts add up to 1, not to 0",
         ),
         (1, 2, lambda _fee: None, "account 9: .* nothing may be below 0; its movements leave -23"),
-        (2, 0, with_part("balance", free=-1, locked=1), "its orders hold 30300"),
-        (3, 0, with_part("movement", amount=1), "its withdrawals 6"),
+        (2, 0, with_part("balance", free=-2, locked=2), "its orders hold 30300"),
+        (3, 0, with_part("movement", amount=2), "its withdrawals 5"),
     ],
 )
 def test_it_finds_a_report_that_does_not_add_up(step, place, change, said):

@@ -117,13 +117,13 @@ def test_the_hold_of_a_resting_buy_covers_a_rise_to_the_maximum(venue):
     venue.give(BUYER, USD, NOTIONAL + 500)
     venue.send(new(1, BUY, 100, PRICE, account=BUYER))
     offer(venue, 10)
-    # The exact fee is 0.1 cents.  The other 0.9 count towards the next fill, whose exact fee is 450.
-    assert fees(venue.told)[1] == 1
+    # The exact fee is 0.1 cents.  That is carried over to the next fill, whose exact fee is 450.
+    assert fees(venue.told)[1] == 0
     set_rate(venue, BUYER, MAKER, 500)
-    assert venue.has(BUYER) == (49, 900_450)
+    assert venue.has(BUYER) == (50, 900_450)
     offer(venue, 90)
     assert fees(venue.told)[1] == 450
-    assert venue.has(BUYER) == (49, 0)
+    assert venue.has(BUYER) == (50, 0)
 
 
 def test_a_later_maximum_or_fee_mode_bounds_a_rate_and_keeps_it(venue):
@@ -137,8 +137,9 @@ def test_a_later_maximum_or_fee_mode_bounds_a_rate_and_keeps_it(venue):
     assert not venue.name(AssetNaming(1, ACME, USD, FEES, is_fee_received=True))
     venue.restart()
     assert set_rate(venue, OTHER, MAKER, -1) == Reason.INVALID_LIMIT
-    # The buyer pays 0.04 shares, rounded up.
-    assert trade(venue) == [1, 0]
+    # The buyer's 0.04 shares are rounded away.
+    assert venue.engine.fee_rates(BUYER, 1).taker == 400
+    assert trade(venue) == [0, 0]
     assert not venue.name(AssetNaming(1, ACME, USD, FEES, 500))
     assert trade(venue) == [400, -300]
 

@@ -38,8 +38,8 @@ def fees(venue):
     return [each.settlement.fee for each in venue.told if each.settlement]
 
 
-@pytest.mark.parametrize(("maker_rate", "paid"), [(-250, [51, -25]), (-900, [51, -50])])
-def test_a_rebate_is_rounded_down_and_comes_out_of_the_takers_fee(venue, maker_rate, paid):
+@pytest.mark.parametrize(("maker_rate", "paid"), [(-250, [50, -25]), (-900, [50, -50])])
+def test_a_rebate_comes_out_of_the_takers_fee(venue, maker_rate, paid):
     venue.rules((Rule.MAKER_FEE, maker_rate), (Rule.POSITIONS, 1))
     venue.give(BUYER, USD, 2000_00)
     offer(venue, (100, 10_01))
@@ -152,7 +152,7 @@ def test_a_buy_for_the_whole_balance_takes_its_fee_out_of_the_amount(venue):
 
 def test_an_iceberg_does_not_multiply_a_fee_in_the_received_asset(venue):
     assert not venue.name(AssetNaming(1, ACME, USD, FEES, is_fee_received=True))
-    venue.rules((Rule.TAKER_FEE, 1000))
+    venue.rules((Rule.TAKER_FEE, 6000))
     venue.give(BUYER, USD, 12_000_00)
     venue.give(SELLER, ACME, 100)
     venue.send(terms(display=1) + new(1, SELL, 100, 120_00, account=SELLER), new(1, BUY, 100, 120_00))

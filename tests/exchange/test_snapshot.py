@@ -34,6 +34,7 @@ from matchengine.exchange.snapshot import (
     ACCOUNT,
     ORDER,
     RULE,
+    TO_NEAREST,
     order_layout,
 )
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Phase, Rule, TimeInForce
@@ -51,8 +52,8 @@ SMALL = b"".join(_small().snapshot())
 
 
 def pack(*fields):
-    """The record of an order whose fee is not rounded."""
-    return order_layout(NEWEST_LEVEL).pack(*fields, 0)
+    """The record of an order that has paid no fee."""
+    return order_layout(NEWEST_LEVEL).pack(*fields, TO_NEAREST)
 
 
 def _restore(build, content):

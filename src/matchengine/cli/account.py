@@ -140,12 +140,13 @@ def import_(
 
 @app.command
 def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Reject the withdrawals and outgoing transfers of an account until it is unfrozen.
+    """Stop money from leaving an account until it is unfrozen.
 
     Example: `matchengine account freeze 7`
 
-    The account can still trade unless it is also blocked. The command lists the account's open withdrawals, because
-    they can still be posted: stop them at the bank, and then void them.
+    Its withdrawals, outgoing transfers and spot orders are rejected, and its open spot orders are cancelled. In a
+    contract it can only reduce. The command lists the account's open withdrawals, because they can still be posted:
+    stop them at the bank, and then void them.
 
     Parameters
     ----------
@@ -160,9 +161,7 @@ def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls
         open_ones = [{"source": each.source, "number": str(each.number)} for each in withdrawals]
         print(json_line({"account": account, "frozen": True, "open_withdrawals": open_ones}))
         return Exit.OK
-    print(
-        f"account {account} is frozen; to stop its trading as well, run `matchengine account set {account} --blocked`"
-    )
+    print(f"account {account} is frozen")
     for each in withdrawals:
         name = f"{each.source} {each.number}"
         print(f"{each.amount} {each.asset} can still leave it, until `matchengine withdraw void {name}`")
@@ -173,7 +172,7 @@ def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls
 def unfreeze(
     account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """Allow a frozen account to withdraw and transfer funds again.
+    """Allow a frozen account to withdraw, transfer and trade again. A block stays.
 
     Example: `matchengine account unfreeze 7`
 

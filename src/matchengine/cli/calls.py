@@ -2,11 +2,9 @@
 
 from collections.abc import Awaitable, Callable
 
-from matchengine.cli.exits import complain
 from matchengine.cli.loop import run
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
 
 def with_client[T](
@@ -16,12 +14,7 @@ def with_client[T](
 
     async def in_session() -> T:
         async with ExchangeClient(addresses, tls=tls, account=account, name=name) as client:
-            with collect_fee_warnings() as found:
-                try:
-                    return await call(client)
-                finally:
-                    for text in found.values():
-                        complain(text)
+            return await call(client)
 
     return run(in_session())
 

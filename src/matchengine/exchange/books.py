@@ -167,6 +167,15 @@ class Books(OpenOrders, Protocol):
     def begin_cleared(self, batch: bytes, time: int, index: int, clearance: Clearance) -> None:
         """Like :meth:`begin`, for one futures command with its ``clearance``.  No time-driven event may be due."""
 
+    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason) -> None:
+        """Like :meth:`begin`, for a mass cancel whose reports give ``reason``.  No time-driven event may be due."""
+
+    def set_frozen(self, account: int, *, is_frozen: bool) -> None:
+        """Set whether an account's orders are rejected with ACCOUNT_FROZEN, unless they have a clearance.
+
+        This does not register the account, and snapshots of the books do not store it.
+        """
+
     def set_outside_orders(self, account: int, count: int) -> None:
         """Set how many orders of a registered account wait in the clearing house; they count towards its MAX_ORDERS.
 

@@ -1,23 +1,26 @@
-"""Frozen accounts, which can neither withdraw money nor transfer it to another account.
+"""Frozen accounts, which can neither withdraw money, nor transfer it to another account, nor trade it away.
 
 Rules of this file.  A withdrawal that was reserved before the freeze can still be posted, because that only records a
-payment that the bank has made.  A freeze does not stop transfers to or from the account's own futures wallet.  Nor does
-it stop trading; the account limit BLOCKED does that.
+payment that the bank has made.  A freeze does not stop transfers to or from the account's own futures wallet.  From the
+level FROZEN_SPOT_ORDERS on, a frozen account has no spot orders.  The limit BLOCKED is independent of a freeze.
 """
 
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Generator
 from itertools import pairwise
 from struct import Struct
 from typing import Final
 
+from matchengine.exchange.books import Books
+from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.money_codec import MoneyOutcome
-from matchengine.exchange.types import Reason
+from matchengine.exchange.types import CommandType, Reason
 
 #: The maximum number of frozen accounts.  This many fit into one chunk of a snapshot, and into one response.
 MAX_FREEZES: Final = 65_536
 
 _COUNT: Final = Struct("<I")
+_ORDERS_PER_STEP: Final = 1024
 
 
 class Freezes:
@@ -49,3 +52,19 @@ class Freezes:
         if any(first >= second for first, second in pairwise(accounts)):
             raise ValueError("snapshot: the frozen accounts are not in rising order")
         self.accounts.update(accounts)
+
+
+def spot_cancels(account: int, books: Books, contracts: Collection[int]) -> Generator[None, None, list[bytes]]:
+    """A batch with a mass cancel for each spot instrument in which an account has orders.
+
+    With single cancels, one of its floating pegs could move and trade before its turn.
+    """
+    instruments = set()
+    for place, order_id in enumerate(books.order_ids(account), 1):
+        order = books.order(order_id, 0)
+        if order and order.instrument not in contracts:
+            instruments.add(order.instrument)
+        if not place % _ORDERS_PER_STEP:
+            yield
+    cancels = [CommandRecord(CommandType.CANCEL_ALL, instrument=each, account=account) for each in sorted(instruments)]
+    return [pack_batch(each.pack()) for each in cancels]

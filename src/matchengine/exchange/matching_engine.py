@@ -31,6 +31,7 @@ from matchengine.exchange.codec import (
     pack_setting,
 )
 from matchengine.exchange.engine_queries import EngineQueries
+from matchengine.exchange.freezes import spot_cancels
 from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.futures import snapshot as futures_snapshot
 from matchengine.exchange.futures.contracts import Contract, ContractTerms, unpack_listing
@@ -75,7 +76,7 @@ except ImportError:
 _WORK: Final = 8192
 #: The work budget of the fast path, which answers a small batch at once instead of in steps.
 _LITTLE_WORK: Final = _WORK // 8
-#: Maximum number of rule changes from calendars that one step applies.
+#: Maximum number of freezes, or of rule changes from calendars, that one step applies.
 _SETTINGS_AT_ONCE: Final = 64
 #: Accounts that are checked per step while a snapshot is loaded.
 _ACCOUNTS_AT_ONCE: Final = 8192
@@ -141,6 +142,11 @@ class MatchingEngine(EngineQueries):
         self._house = ClearingHouse(books, futures, is_recorded=self._is_recorded)
         self._house.set_level(self._level, self._treasury.freezes.accounts)
         self._orders = self._house if futures.markets else books
+        self._plan_freezes()
+
+    def _plan_freezes(self) -> None:
+        #: The frozen accounts that the books have to learn of before the next batch, after a restore or a new level.
+        self._pending_freezes = sorted(self._treasury.freezes.accounts)
 
     def _adopt(self, books: Books, futures: State) -> None:
         self._use(books, futures)
@@ -210,7 +216,9 @@ class MatchingEngine(EngineQueries):
     ) -> bytes | BatchExecution:
         """Like :meth:`begin`, with a fast path: return the answer directly if the batch's orders need little work."""
         due, (kind, count) = self.calendars.due, _kind_and_count(batch)
-        if kind not in _ORDER_KINDS or self._is_changing or self._must_change_over or (time_ns >= due and due != NEVER):
+        is_calendar_due = time_ns >= due and due != NEVER
+        has_work_ahead = self._must_change_over or self._pending_freezes or is_calendar_due
+        if kind not in _ORDER_KINDS or self._is_changing or has_work_ahead:
             return self.begin(batch, time_ns, granted, index)
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
@@ -235,6 +243,10 @@ class MatchingEngine(EngineQueries):
     def _steps(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int) -> _Steps:
         if self._must_change_over:
             yield from self._change_over()
+        # Before time passes, or these accounts could still trade in an auction that is due now.
+        if self._pending_freezes:
+            yield from self._enforce_freezes(self._pending_freezes, index)
+            self._pending_freezes = []
         # A new leader's clock may be behind, so time only moves forward.  It is capped at what a snapshot can hold.
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
@@ -294,6 +306,30 @@ class MatchingEngine(EngineQueries):
             yield
         self._ahead.append(outcome := self._orders.finish())
         return outcome
+
+    def _enforce_freezes(self, accounts: Iterable[int], index: int) -> Generator[None]:
+        """Tell the books whether these accounts are frozen, and cancel the spot orders of those that are."""
+        if self._level < levels.FROZEN_SPOT_ORDERS:
+            return
+        for place, account in enumerate(accounts, 1):
+            is_frozen = self.is_frozen(account)
+            self._books.set_frozen(account, is_frozen=is_frozen)
+            if is_frozen:
+                yield from self._cancel_spot_orders(account, index)
+            if not place % _SETTINGS_AT_ONCE:
+                yield
+
+    def _cancel_spot_orders(self, account: int, index: int) -> Generator[None]:
+        batches = yield from spot_cancels(account, self._books, self.futures.markets)
+        if batches:
+            # What is due comes first, and has its own reasons.
+            yield from self._run_ahead(index, _NOTHING)
+        for batch in batches:
+            self._books.begin_cancel(batch, self._time, index, Reason.ACCOUNT_FROZEN)
+            while not self._books.step(_WORK):
+                yield
+            self._ahead.append(self._books.finish())
+            yield
 
     def _conclude(self, outcome: BatchOutcome) -> None:
         """Store the batch's outcome, merged with the outcomes of the internal batches that ran ahead of it."""
@@ -361,8 +397,10 @@ class MatchingEngine(EngineQueries):
             if outcomes is not None:
                 if kind == layout.KIND_INSTRUMENT_ASSETS:
                     self.listings += 1
-                if kind == layout.KIND_FREEZE and self._house.note_freezes():
-                    yield from run_ahead(_NOTHING)
+                if kind == layout.KIND_FREEZE:
+                    if self._house.note_freezes():
+                        yield from run_ahead(_NOTHING)
+                    yield from self._enforce_freezes([each.account for each in outcomes], index)
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
                 return outcome
@@ -540,6 +578,7 @@ class MatchingEngine(EngineQueries):
             self._books.raise_level(level, self._time)
             self._house.set_level(level, self._treasury.freezes.accounts)
             self._level = level
+            self._plan_freezes()
             self._must_change_over = self._has_kernel and level >= levels.KERNEL_LEVEL and not self.is_on_kernel
             # An exchange that has never accepted an order is small enough to move into the kernel at once.
             if self._must_change_over and not self._books.totals()[1]:

@@ -64,6 +64,8 @@ class _Order:
     is_priced: bool
     #: Whether the order's hold may still round the fee per lot, as all holds do below the level RUNNING_FEES.
     may_hold_per_lot: bool
+    #: Whether the order may be from below the level NEAREST_FEES, so that its fee is rounded up.
+    may_round_up: bool
     oco_leg: _Order | None = None
 
 
@@ -76,12 +78,14 @@ class MoneyAudit:
     - A locked balance equals the holds of open orders plus the reserved withdrawals.
     - No balance is negative.
     - The movements add up to the balances, and a fill's movements match its price and quantity.
+    - From the level NEAREST_FEES on, no rebate exceeds the fee of the other side of its trade.
 
     Reports do not always show the price at which a buy without a limit holds funds.  That price is unknown for a market
     buy in an auction, and for a trailing stop that was amended, predates the audit, or trails from a trade that
     predates it.  While an account has such an order, it may have more locked than the audit computes.  Nor do reports
     show how an order's fees were rounded, so the hold of a partly filled buy is checked to within one unit.  A buy that
-    predates the audit or the level RUNNING_FEES is checked to within one unit per lot until its next fill.
+    predates the audit or the level RUNNING_FEES is checked to within one unit per lot until its next fill.  One that
+    predates the audit or the level NEAREST_FEES may round its fee up.
 
     ``assets(instrument)`` returns an instrument's assets as they are after the batch that is being fed.
     """
@@ -95,6 +99,8 @@ class MoneyAudit:
         self._orders: dict[int, _Order] = {}
         self._names: dict[tuple[int, int], _Order] = {}
         self._last_prices: dict[int, int] = {}
+        #: The id of the last trade that was settled, and the fee of its first side, which is the taker.
+        self._last_fee = (0, 0)
 
     def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder], level: int) -> None:
         """Start from a snapshot's state at a feature level, and check its holds.  Call this before :meth:`feed`."""
@@ -109,7 +115,7 @@ class MoneyAudit:
                 has_trailed = each.trail and not each.activation_price
                 price = each.price or (1 if has_trailed else each.stop_price)
                 is_priced = bool(each.price or (price and not each.trail))
-                order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True)
+                order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True, may_round_up=True)
                 self._add(order, self._orders.get(each.partner))
         self.compare(balances)
 
@@ -150,6 +156,7 @@ class MoneyAudit:
                 raise ImbalanceError("it lacks the balance that its order pays with")
             if report.exec_type == ExecType.TRADE:
                 _check_settlement(report, report.settlement, assets)
+                self._check_rebate(report)
             self._follow(report, assets)
         if report.exec_type == ExecType.TRADE:
             self._last_prices[report.instrument] = report.last_px
@@ -161,6 +168,14 @@ class MoneyAudit:
             self._check_balance(report.account, own.asset, own.free, own.locked, priced)
         if other := report.settlement:
             self._check_balance(report.account, other.received_asset, other.free, other.locked)
+
+    def _check_rebate(self, fill: FullReport) -> None:
+        fee = fill.settlement.fee if fill.settlement else 0
+        trade_id, other_fee = self._last_fee
+        collected = other_fee if trade_id == fill.trade_id else 0
+        if -fee > collected and self._level >= levels.NEAREST_FEES:
+            raise ImbalanceError(f"its rebate of {-fee} is more than the fee of {collected} that its trade collects")
+        self._last_fee = fill.trade_id, fee
 
     def _assets_of(self, report: FullReport) -> InstrumentAssets | None:
         """The assets of a report's order, or None if the report does not affect a hold.
@@ -200,7 +215,11 @@ class MoneyAudit:
         if report.ord_status in _OPEN:
             price, is_priced = self._hold_price(report)
             is_old = before is not None and before.may_hold_per_lot and report.exec_type != ExecType.TRADE
-            self._add(order := self._order(report, assets, price, is_priced=is_priced, may_hold_per_lot=is_old), None)
+            rounds_up = before.may_round_up if before else self._level < levels.NEAREST_FEES
+            order = self._order(
+                report, assets, price, is_priced=is_priced, may_hold_per_lot=is_old, may_round_up=rounds_up
+            )
+            self._add(order, None)
             # Once this leg trades or triggers, the other leg holds nothing, although its cancel report comes later.
             if leg and report.exec_type not in (ExecType.TRADE, ExecType.TRIGGERED):
                 self._add(leg, order)
@@ -230,6 +249,7 @@ class MoneyAudit:
         *,
         is_priced: bool,
         may_hold_per_lot: bool,
+        may_round_up: bool,
     ) -> _Order:
         lots, per_lot = each.leaves_qty, price * assets.quote_per_amount
         rate = 0 if assets.is_fee_received else assets.max_fee
@@ -239,11 +259,24 @@ class MoneyAudit:
         if self._level < levels.RUNNING_FEES:
             may_hold_per_lot = True
         else:
-            fee = _rounded_up(lots * per_lot * rate, WHOLE_RATE)
-            least, most = max(fee - bool(each.cum_qty), 0), most if may_hold_per_lot else fee
+            least, whole_most = self._held_fee(lots * per_lot * rate, each.cum_qty, may_round_up=may_round_up)
+            if not may_hold_per_lot:
+                most = whole_most
         name, balance = (each.account, each.cl_ord_id), self._balances[each.account, _paid_with(each.side, assets)]
         hold = lots * per_lot + least
-        return _Order(each.order_id, name, assets, balance, hold, most - least, is_priced, may_hold_per_lot)
+        return _Order(
+            each.order_id, name, assets, balance, hold, most - least, is_priced, may_hold_per_lot, may_round_up
+        )
+
+    def _held_fee(self, millionths: int, filled: int, *, may_round_up: bool) -> tuple[int, int]:
+        """The least and the most that a buy holds for an exact fee that is rounded as a whole."""
+        above = _rounded_up(millionths, WHOLE_RATE)
+        if filled:
+            return max(above - 1, 0), above
+        if self._level < levels.NEAREST_FEES:
+            return above, above
+        nearest = (millionths + WHOLE_RATE // 2) // WHOLE_RATE
+        return nearest, above if may_round_up else nearest
 
     def _add(self, order: _Order, leg: _Order | None) -> None:
         """Track an order.  Its OCO ``leg`` is already counted, and the pair holds only the larger of the two holds."""

@@ -104,6 +104,9 @@ WAITS_FOR_LOSS: Final = 16
 #: The initial fee rounding of an order that was entered below the level RUNNING_FEES.  While an order has this value,
 #: its hold rounds the fee per lot, so that raising the level changes no balance.
 PER_LOT: Final = -1
+#: The initial fee rounding from the level NEAREST_FEES on.  With this much prepaid, rounding up gives the nearest unit,
+#: and half a unit goes up.
+TO_NEAREST: Final = 499_999
 
 _MAGIC: Final = b"MEXCHNGE"
 _HEADER: Final = Struct("<8sHq")

@@ -346,7 +346,8 @@ class Rule(IntEnum):
     #: that a floating peg rests instead.  From level 4 on.  From level 7 on, a displayed bid above the band or ask
     #: below it is also cancelled when an aggressor reaches it.
     CANCEL_BEYOND_BAND = 32
-    #: The static price band, around a reference price that only commands and auctions set.  From level 6 on.
+    #: The static price band, around a reference price that commands and auctions set.  From level 6 on.  From level 15
+    #: on, a band without a reference price takes the last price, or else that of the first trade.
     STATIC_BAND = 33
     REFERENCE_PRICE = 34
     #: When the trading day ends.  Read-only.  DAY_END, CALENDAR and END_DAY exist from level 7 on.
@@ -692,7 +693,8 @@ class Reason(IntEnum):
     ORDER_HAS_ENDED = 88
 
     # frozen accounts
-    #: The account is frozen, so it cannot start a withdrawal, transfer money to another account or cover a bust.
+    #: The account is frozen, so it cannot start a withdrawal, transfer money to another account, cover a bust or have
+    #: spot orders.  In a contract it can only reduce.
     ACCOUNT_FROZEN = 89
     #: The exchange has its maximum number of frozen accounts.
     TOO_MANY_FREEZES = 90

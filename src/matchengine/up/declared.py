@@ -128,9 +128,9 @@ class DeclaredVenue:
 
     async def _open_market(self, addresses: Sequence[str]) -> None:
         """Apply the file to the nodes, and hand out its keys."""
-        warnings = await self._apply(addresses)
+        await self._apply(addresses)
         await self._tell_of_marks(addresses)
-        for text in (*warnings, *contest_warnings(self.file)):
+        for text in contest_warnings(self.file):
             self._on_event(VenueEvent("warning", text))
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
         write_key_tables(self.file, lambda text: self._on_event(VenueEvent("warning", text)))
@@ -163,8 +163,8 @@ class DeclaredVenue:
                     return symbol
         return next(iter(symbols), "")
 
-    async def _apply(self, addresses: Sequence[str]) -> list[str]:
-        """Bring the nodes to the file; returns the plan's warnings."""
+    async def _apply(self, addresses: Sequence[str]) -> None:
+        """Bring the nodes to the file."""
         planned = await plan(self.file, ",".join(addresses), self.file.up.keys, is_start=True)
         for note in planned.notes:
             self._on_event(VenueEvent("starting", note))
@@ -174,7 +174,6 @@ class DeclaredVenue:
             )
         await apply(planned)
         await self._open_indexes(addresses)
-        return planned.warnings
 
     async def _open_indexes(self, addresses: Sequence[str]) -> None:
         """Give the mark of each contract to its flow, before a gateway lets users in."""

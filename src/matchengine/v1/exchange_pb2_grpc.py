@@ -266,7 +266,7 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetFrozen(self, request, context):
-        """Stops the withdrawals and outgoing transfers of an account, or allows them again.
+        """Stops the withdrawals, outgoing transfers and spot orders of an account, or allows them again.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -8,7 +8,7 @@
 
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
 
-from matchengine.exchange.kernel cimport check, fee_rates, money, names, pegs, rules
+from matchengine.exchange.kernel cimport book, check, fee_rates, money, names, pegs, rules
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -77,7 +77,7 @@ cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) 
 cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument, uint32_t account) noexcept:
     """An order by amount is for as much as its budget gets at the best price."""
     cdef const Assets* assets = &instrument.assets
-    cdef int64_t price = best_price(state, instrument, opposite(state.command.side)), most
+    cdef int64_t price = best_price(state, instrument, opposite(state.command.side)), most, rate
     cdef uint128_t free
     if not price:
         return NO_LIQUIDITY
@@ -87,7 +87,8 @@ cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument, u
     # If the account has the amount but not the fee on top, the fee comes out of the amount.
     if assets.base and state.command.side == BUY and state.level >= PAYABLE_ORDERS:
         free = balance_at(state, names.find_balance(state, account, assets.quote)).free
-        most = money.affordable(assets, fee_rates.charged(state, instrument, account, TAKER_FEE), free, 0, 1)
+        rate = fee_rates.charged(state, instrument, account, TAKER_FEE)
+        most = money.affordable(assets, rate, free, book.first_rounding(state), 1)
         if money.amount_of(assets, 1, state.budget) <= free and price <= most < state.budget:
             state.budget = most
     state.command.quantity = state.budget // price

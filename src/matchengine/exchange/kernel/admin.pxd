@@ -33,6 +33,8 @@ cdef inline int raise_level(State* state, int level, int64_t time) except -1:
     if before < TRADING_DAYS <= level:
         for number in range(1, state.pools.instruments.used):
             rules.plan_day_end(state, instrument_at(state, number))
+    for number in range(1, state.pools.instruments.used):
+        rules.adopt_reference(state, instrument_at(state, number))
     return 0
 
 

@@ -8,7 +8,7 @@
 # From the level PAYABLE_ORDERS on, a market buy counts at each price only for its allowance: what its funds and its
 # maximum notional allow there.  Then demand can fall at every tick, and a bisection finds where it meets the supply.
 
-from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t
 
 from matchengine.exchange.kernel cimport money, rules
 from matchengine.exchange.kernel.codes cimport *
@@ -247,12 +247,14 @@ cdef inline uint128_t _allow(State* state, const Instrument* instrument, int64_t
     cdef const Order* order
     cdef Balance* balance
     cdef int64_t lots
+    cdef int32_t prepaid
     while slot:
         order, balance = order_at(state, slot), balance_at(state, order_at(state, slot).balance)
         lots = rules.within_notional(state, order, price)
         if order.balance:
-            lots = min(lots, money.affordable(assets, assets.max_fee, balance.free, 0, price))
-            balance.free -= money.hold(assets, BUY, price, lots, 0)
+            prepaid = money.credited_to(state, order)
+            lots = min(lots, money.affordable(assets, assets.max_fee, balance.free, prepaid, price))
+            balance.free -= money.hold(assets, BUY, price, lots, prepaid)
         terms_of(state, order).allowance, slot = lots, order.place.behind
         total += lots
         state.work -= 1
@@ -260,6 +262,7 @@ cdef inline uint128_t _allow(State* state, const Instrument* instrument, int64_t
     slot = first if assets.base else 0
     while slot:
         order = order_at(state, slot)
-        balance_at(state, order.balance).free += money.hold(assets, BUY, price, terms_of(state, order).allowance, 0)
+        lots = terms_of(state, order).allowance
+        balance_at(state, order.balance).free += money.hold(assets, BUY, price, lots, money.credited_to(state, order))
         slot = order.place.behind
     return total

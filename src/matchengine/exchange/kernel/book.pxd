@@ -29,6 +29,8 @@ cdef inline Order* open_order(
 
 cdef inline int32_t first_rounding(const State* state) noexcept:
     """The fee rounding of a new order."""
+    if state.level >= NEAREST_FEES:
+        return TO_NEAREST
     return 0 if state.level >= RUNNING_FEES else PER_LOT
 
 

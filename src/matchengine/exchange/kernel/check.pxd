@@ -4,7 +4,7 @@
 # No check changes the command: acceptance.pxd fills in its price and quantity between the checks.  Checks have two side
 # effects: the rate limiter counts the command, and the check of funds records the paying balance and the amounts.
 
-from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, UINT32_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport book, fee_rates, money, names, pegs, reserve, rules, tally
 from matchengine.exchange.kernel.codes cimport *
@@ -510,19 +510,19 @@ cdef inline uint8_t _funds_of_new(
     elif state.attributes.peg:
         return PRICE_ZERO  # it would follow the book to any price
     else:
-        needed = _first_cost(state, instrument, account, command.quantity)
+        needed = _first_cost(state, instrument, account, command.quantity, max(book.first_rounding(state), 0))
     return _funds(state, larger(needed, leg), balance_at(state, state.paying).free + leg)
 
 
 cdef inline uint128_t _first_cost(
-    const State* state, const Instrument* instrument, uint32_t account, int64_t lots
+    const State* state, const Instrument* instrument, uint32_t account, int64_t lots, int32_t prepaid
 ) noexcept:
     """A market buy or a buy by amount holds nothing, and buys while the money lasts.  It needs this much at first."""
     cdef int64_t price = instrument.last_price or (1 if state.level >= PAYABLE_ORDERS else 0)
     if rules.is_continuous(instrument):
         price = best_price(state, instrument, SELL)
     cdef uint128_t amount = money.amount_of(&instrument.assets, price, lots)
-    return money.cost(&instrument.assets, amount, fee_rates.charged(state, instrument, account, TAKER_FEE), 0)
+    return money.cost(&instrument.assets, amount, fee_rates.charged(state, instrument, account, TAKER_FEE), prepaid)
 
 
 cdef inline int64_t new_hold_price(const State* state, const Order* order) noexcept:
@@ -538,7 +538,7 @@ cdef inline uint8_t _funds_of_replace(
     cdef uint128_t leg = reserve.leg_hold(state, order), held = larger(reserve.own_hold(state, order), leg)
     cdef uint128_t needed = larger(money.hold(&instrument.assets, order.side, price, leaves, order.fee_rounding), leg)
     if order.side == BUY and not price and leaves > order.leaves and state.level >= PAYABLE_ORDERS:
-        needed = _first_cost(state, instrument, order.account, leaves)
+        needed = _first_cost(state, instrument, order.account, leaves, money.credited_to(state, order))
     return _funds(state, needed, balance_at(state, order.balance).free + held)
 
 
@@ -598,6 +598,9 @@ cdef inline uint8_t _limits_of_position(
 cdef inline uint8_t _limits_of_account(const State* state, Account* account, bint is_new) noexcept:
     if account.is_blocked:
         return ACCOUNT_BLOCKED
+    # In a contract, the clearing house decides what a frozen account may do.
+    if account.is_frozen and not state.is_cleared:
+        return ACCOUNT_FROZEN
     if state.is_unlimited:
         return 0
     if is_new and _exceeds(account.open_orders + account.outside_orders + 1, account.max_orders):

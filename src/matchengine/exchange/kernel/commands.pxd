@@ -389,6 +389,7 @@ cdef inline void _set_rule(State* state) noexcept:
         rules.renew_statistics(state, instrument, state.time, state.time)
     if rule != PRICE_STEP:
         rules.set_rule(state, instrument, rule, value)
+        rules.adopt_reference(state, instrument)
         if rule == TOP_ORDER:
             instrument.rules[TOP_BID] = instrument.rules[TOP_ASK] = 0
         if rule >= CONTINUOUS_AT:

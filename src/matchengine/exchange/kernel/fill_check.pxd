@@ -9,7 +9,7 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from matchengine.exchange.kernel cimport book, fee_rates, match, money, names, pegs
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level, level_at, next_member
-from matchengine.exchange.kernel.records cimport smaller
+from matchengine.exchange.kernel.records cimport smaller, uint128_t
 from matchengine.exchange.kernel.state cimport *
 
 
@@ -127,6 +127,7 @@ cdef inline void _add_cheapest(State* state) noexcept:
     cdef int64_t price = order_at(state, check.order).price, other, lots, rate
     cdef uint32_t slot = instrument.groups[SELL], visited = 0
     cdef Group* group
+    cdef uint128_t needed
     while slot:
         group = group_at(state, slot)
         other = group.uncounted and pegs.key_now(
@@ -145,7 +146,8 @@ cdef inline void _add_cheapest(State* state) noexcept:
         check.wanted -= lots
     if not check.wanted:
         rate = fee_rates.charged(state, instrument, taker.account, TAKER_FEE)
-        _decide(state, money.cost(&instrument.assets, check.amount, rate, 0) <= balance_at(state, taker.balance).free)
+        needed = money.cost(&instrument.assets, check.amount, rate, money.prepaid_by(taker))
+        _decide(state, needed <= balance_at(state, taker.balance).free)
 
 
 cdef inline void _decide(State* state, bint can_fill) noexcept:

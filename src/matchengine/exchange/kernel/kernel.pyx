@@ -82,6 +82,7 @@ cdef class Kernel:
         state.time = time
         state.index = index
         state.is_from_operator = state.is_cleared = state.is_unlimited = False
+        state.cancel_reason = 0
         commands.begin(state)
         # What has come about by time is not in the answer, because the sender has nothing to do with it.
         state.unread = state.unfetched = first
@@ -93,6 +94,14 @@ cdef class Kernel:
         self.state.is_unlimited = clearance.is_unlimited
         self.state.worst_price = clearance.worst_price
         self.state.beyond_worst_price = clearance.reason
+
+    def begin_cancel(self, batch, time, index, reason):
+        self.begin(batch, time, index)
+        self.state.cancel_reason = reason
+
+    def set_frozen(self, uint32_t account, *, bint is_frozen):
+        cdef uint32_t slot = names.open_account(&self.state, account)
+        account_at(&self.state, slot).is_frozen = is_frozen
 
     def set_outside_orders(self, uint32_t account, uint32_t count):
         cdef uint32_t slot = names.find_account(&self.state, account)

@@ -53,7 +53,7 @@ cdef inline void go_on(State* state) noexcept:
     elif task.account in (0, order.account) and task.side in (0, order.side):
         # The walk comes to the leg by itself.
         book.part(state, order)
-        book.cancel(state, order, 0, state.command.orig_cl_ord_id)
+        book.cancel(state, order, state.cancel_reason, state.command.orig_cl_ord_id)
         task.count += 1
     elif task.side == BUY and order.side == SELL and order.kind == DISPLAYED:
         task.order = 0  # only asks follow

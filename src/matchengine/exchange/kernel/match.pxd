@@ -56,7 +56,13 @@ cdef inline void aim(State* state) noexcept:
         if rules.valuation_price(state, instrument, side, order.price, 0, False) > rules.highest_price(state, order):
             book.cancel(state, order, AMOUNT_OUT_OF_LIMITS, 0)
             return
-    taker.reach = taker.band = rules.banded(instrument, side, taker.limit, instrument.last_price)
+    taker.band = rules.banded(instrument, side, taker.limit, instrument.last_price)
+    # The first trade will set the reference price, and the rest of its sweep must keep to the band too.
+    if rules.lacks_reference(state, instrument):
+        taker.band = rules.within(
+            side, taker.band, best_price(state, instrument, opposite(side)), instrument.rules[STATIC_BAND]
+        )
+    taker.reach = taker.band
     if state.is_cleared:
         taker.funded = key_of(side, state.worst_price)
         taker.reach = max(taker.band, taker.funded)

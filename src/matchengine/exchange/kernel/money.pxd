@@ -7,7 +7,7 @@ from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport smaller, uint128_t
-from matchengine.exchange.kernel.state cimport Assets, Order
+from matchengine.exchange.kernel.state cimport Assets, Order, State
 
 cdef extern from *:
     bint multiplication_overflows "__builtin_mul_overflow" (uint128_t, uint64_t, uint128_t*)
@@ -39,6 +39,11 @@ cdef inline int32_t rounding(uint128_t paid, uint128_t amount, int64_t rate, int
 
 cdef inline int32_t prepaid_by(const Order* order) noexcept:
     return max(order.fee_rounding, 0)
+
+
+cdef inline int32_t credited_to(const State* state, const Order* order) noexcept:
+    """What counts as prepaid when the funds of a market buy are checked before it trades."""
+    return prepaid_by(order) if state.level >= NEAREST_FEES else 0
 
 
 cdef inline uint128_t amount_of(const Assets* assets, int64_t price, int64_t lots) noexcept:

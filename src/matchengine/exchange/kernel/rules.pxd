@@ -100,6 +100,17 @@ cdef inline int64_t banded(const Instrument* instrument, uint8_t side, int64_t k
     return within(side, key, last_price, instrument.rules[BAND])
 
 
+cdef inline bint lacks_reference(const State* state, const Instrument* instrument) noexcept:
+    """Whether a static band has to find its own reference price."""
+    return instrument.rules[STATIC_BAND] and not instrument.rules[REFERENCE_PRICE] and state.level >= ADOPTED_REFERENCES
+
+
+cdef inline void adopt_reference(const State* state, Instrument* instrument) noexcept:
+    """Give such a band the last price, if there is one."""
+    if lacks_reference(state, instrument):
+        instrument.rules[REFERENCE_PRICE] = instrument.last_price
+
+
 cdef inline int64_t within(uint8_t side, int64_t key, int64_t middle, int64_t distance) noexcept:
     """The same for one distance from a price; it does not hold if either is 0."""
     if not distance or not middle or (side == BUY and middle > INT64_MAX - distance):

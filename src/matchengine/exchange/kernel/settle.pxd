@@ -19,6 +19,7 @@ cdef inline void trade(
     if state.level >= MEDIAN_PRICES:
         recent_trades.note(state, instrument, price, quantity)
     instrument.last_price = price
+    rules.adopt_reference(state, instrument)
     _add_to_day(state, instrument, price, quantity)
     fill.price, fill.quantity, fill.settlement.fee = price, quantity, 0
     fill.taker_rate = fee_rates.charged(state, instrument, taker.account, TAKER_FEE)
@@ -91,17 +92,25 @@ cdef inline int32_t _running_fee(
     int32_t prepaid,
 ) noexcept:
     """Set the fee that keeps the order's total exact but for one rounding; returns what is prepaid then."""
-    cdef uint128_t due, free
+    cdef uint128_t due, most
     if rate >= 0:
         settlement.fee = money.fee(amount, rate, prepaid)
     else:
-        # The taker may have paid for this rebate with an earlier fill, and that money may have been taken out since.
         due = money.rebate(amount, -rate, prepaid)
-        free = balance_at(state, names.find_balance(state, instrument.assets.fee_account, settlement.fee_asset)).free
-        settlement.fee = -<int128_t> smaller(due, free)
-        if free < due:
+        most = _max_rebate(state, instrument, settlement)
+        settlement.fee = -<int128_t> smaller(due, most)
+        if most < due:
             return money.MILLION - 1
     return money.rounding(settlement.fee, amount, rate, prepaid)
+
+
+cdef inline uint128_t _max_rebate(
+    const State* state, const Instrument* instrument, const Settlement* settlement
+) noexcept:
+    """``settlement`` still has the taker's fee."""
+    if state.level >= NEAREST_FEES:
+        return settlement.fee
+    return balance_at(state, names.find_balance(state, instrument.assets.fee_account, settlement.fee_asset)).free
 
 
 cdef inline void _collect_fee(

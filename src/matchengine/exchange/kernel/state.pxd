@@ -90,6 +90,7 @@ cdef struct Account:
     uint32_t outside_orders
     # Where the lists of its positions and of its balances begin.
     uint32_t newest_position, newest_balance
+    bint is_frozen
     uint64_t sequence
     int64_t is_blocked, group, max_orders, max_rate
     # The second of the exchange's time in which ``rate`` orders and changes have come.
@@ -323,6 +324,8 @@ cdef struct State:
     bint is_cleared, is_unlimited
     int64_t worst_price
     uint8_t beyond_worst_price
+    # The Reason that the batch gives for the orders that its mass cancel ends.
+    uint8_t cancel_reason
     const Command* unread
     const Command* end
     # The first command whose rows have not been prefetched.

@@ -59,6 +59,8 @@ class Accounts:
         self.excess: set[int] = set()
         #: The account-wide limits, by account and limit.
         self.limits: dict[tuple[int, int], int] = {}
+        #: The accounts that may enter no spot orders.
+        self.frozen: set[int] = set()
         #: The positions with a limit or a settled fill, by account and instrument, the oldest first.
         self.positions: dict[tuple[int, int], Position] = {}
         #: The accounts that have a cancel-all timer (a dead man's switch), by the time at which it fires.

@@ -76,8 +76,9 @@ def allowances(state: State, book: OrderBook, price: int) -> list[Allowance]:
         lots = state.within_notional(order, price)
         if assets:
             free = state.funds.spendable(assets, order) - spent[order.account]
-            lots = min(lots, affordable(assets, assets.max_fee, free) // price)
-            spent[order.account] += cost(assets, assets.max_fee, price * lots)
+            prepaid = state.credited_to(order)
+            lots = min(lots, affordable(assets, assets.max_fee, free, prepaid) // price)
+            spent[order.account] += cost(assets, assets.max_fee, price * lots, prepaid)
         found.append(Allowance(order, lots))
     return found
 

@@ -39,7 +39,7 @@ from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.stops import keep_reached_stops
 from matchengine.exchange.reference.triggers import reached_stop
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
-from matchengine.exchange.types import Rule, UpdateAction
+from matchengine.exchange.types import Reason, Rule, UpdateAction
 
 #: Converts the work budget of ``step`` into yields: the kernel executes about this many commands or fills in the time
 #: that the reference book takes between two yields.
@@ -69,12 +69,23 @@ class ReferenceBooks:
     def begin(self, batch: bytes, time: int, index: int) -> None:
         self.state.time = time
         self.state.clearance = None
+        self.state.cancel_reason = Reason.NONE
         self._reports.begin(index)
         self._batch = self._flow.execute(batch)
 
     def begin_cleared(self, batch: bytes, time: int, index: int, clearance: Clearance) -> None:
         self.begin(batch, time, index)
         self.state.clearance = clearance
+
+    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason) -> None:
+        self.begin(batch, time, index)
+        self.state.cancel_reason = reason
+
+    def set_frozen(self, account: int, *, is_frozen: bool) -> None:
+        if is_frozen:
+            self.state.accounts.frozen.add(account)
+        else:
+            self.state.accounts.frozen.discard(account)
 
     def set_outside_orders(self, account: int, count: int) -> None:
         self.state.accounts.outside_orders[account] = count
@@ -145,6 +156,7 @@ class ReferenceBooks:
                 # Statistics that were reset at midnight must stay reset under the new definition of a day.
                 book.set_statistics(time, book.statistics(time, before))
                 book.plan_day(time, level)
+            book.adopt_reference(level)
         # Below the level RECORDED_ORDERS, snapshots lack an order's history (such as its entry time), so nodes differ
         # in how much of it they know.  Before snapshots begin to store it, every node forgets the details that another
         # node may lack.

@@ -302,10 +302,13 @@ class Checks:
             must_check_position = position.max_position and not state.clearance
             if must_check_position and self._exceeds_position(position, order, leaves, leg):
                 return Reason.POSITION_OUT_OF_LIMITS
-        if not accounts.limits:
+        if not accounts.limits and not accounts.frozen:
             return NO_REASON
         if accounts.limit(order.account, Limit.BLOCKED):
             return Reason.ACCOUNT_BLOCKED
+        # In a contract, the clearing house decides what a frozen account may do.
+        if order.account in accounts.frozen and not state.clearance:
+            return Reason.ACCOUNT_FROZEN
         if state.is_unlimited:
             return NO_REASON
         is_new = not order.order_id
@@ -379,7 +382,7 @@ class Checks:
             price = max(book.last_price, 1)
         else:
             price = book.last_price
-        return cost(assets, self._state.taker_rate(order), price * order.leaves)
+        return cost(assets, self._state.taker_rate(order), price * order.leaves, self._state.credited_to(order))
 
     def _post_only(self, command: DecodedCommand, book: OrderBook, order: Order) -> Reason:
         if not command.is_post_only or order.stop:

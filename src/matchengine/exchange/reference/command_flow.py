@@ -14,6 +14,7 @@ from matchengine.exchange.full_reports import CHOICES, SELF_TRADE_BITS, WAITS
 from matchengine.exchange.layout import BATCH_HEADER, KIND_RULES
 from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand, decode
+from matchengine.exchange.reference.funds import first_rounding
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, NO_REASON, Order, by_rank, limited, opposite, trailed
@@ -210,9 +211,8 @@ class CommandFlow:
             ord_type=command.ord_type,
             time_in_force=command.time_in_force,
             flags=command.flags & CHOICES,
+            fee_rounding=first_rounding(self._state.level),
         )
-        if self._state.level >= levels.RUNNING_FEES:
-            order.fee_rounding = 0
         given = command.stated_attributes
         if given:
             self._apply_attributes(command, given, book, order)
@@ -534,7 +534,7 @@ class CommandFlow:
         for order in (yield from by_rank(wanted)):
             # The other OCO leg has the same instrument and side.  Unlink it, so that this loop cancels it in its turn.
             self._matching.unlink(order)
-            self._cancel(command, self._state.books[order.instrument], order, NO_REASON)
+            self._cancel(command, self._state.books[order.instrument], order, self._state.cancel_reason)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
             yield
         return counts
@@ -576,6 +576,7 @@ class CommandFlow:
             if rule in (Rule.CLOSED_AT, Rule.CALENDAR):
                 book.set_statistics(time, book.statistics(time, level))
             rules[rule] = value
+            book.adopt_reference(level)
             if rule == Rule.TOP_ORDER:
                 rules[Rule.TOP_BID] = 0
                 rules[Rule.TOP_ASK] = 0

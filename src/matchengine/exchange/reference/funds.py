@@ -5,8 +5,9 @@ amount is its hold.
 
 Rules of this file.  The locked balance equals the holds of open orders plus the funds reserved for withdrawals.  A hold
 covers its order however the order is split into fills, so no balance goes negative.  From the level RUNNING_FEES on, an
-order's total fee is its exact fee rounded up once, not once per fill, unless a rebate is capped or the order had
-fills below that level.
+order's total fee is its exact fee rounded once, not once per fill, unless a rebate is capped or the order had fills
+below that level.  All arithmetic rounds up.  An order that starts with just under half a unit prepaid, as from the
+level NEAREST_FEES on, therefore pays the nearest unit.
 """
 
 from collections import defaultdict
@@ -14,11 +15,12 @@ from collections.abc import Iterator
 
 import msgspec
 
+from matchengine.exchange import levels
 from matchengine.exchange.full_reports import BalancePart, Liquidity, SettlementPart
 from matchengine.exchange.queries import InstrumentAssets
 from matchengine.exchange.reference.orders import BUY, Order, opposite
 from matchengine.exchange.reference.rules import Rules
-from matchengine.exchange.snapshot import PER_LOT
+from matchengine.exchange.snapshot import PER_LOT, TO_NEAREST
 from matchengine.exchange.types import WHOLE_RATE, Rule
 
 
@@ -90,17 +92,6 @@ class Funds:
 
     # --- settle ----------------------------------------------------------------------------
 
-    def running_fee(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, rate: int) -> int:
-        """The fee of an order's next fill.  The amount added by rounding up is credited to the order's next fee."""
-        amount = _charged(assets, order.side, price, quantity)
-        prepaid = max(order.fee_rounding, 0)
-        # Cap a rebate at the fee account's free balance.  The taker's fee normally funds the rebate, but the taker may
-        # have prepaid that fee when an earlier one was rounded up, and the money may have been withdrawn since.
-        max_rebate = self.balance(assets.fee_account, assets.quote).free
-        fee = max(fee_of(amount, rate, prepaid), -max_rebate)
-        order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)
-        return fee
-
     def settle(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, fee: int) -> SettlementPart:
         """Debit and credit an order's account for a fill.  The caller has already reduced the order's hold."""
         base = quantity * assets.base_per_lot
@@ -154,6 +145,22 @@ def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
     ``rate`` is in millionths.  ``prepaid``, in millionths of a unit, is deducted before the rounding.
     """
     return -((prepaid - amount * rate) // WHOLE_RATE)
+
+
+def first_rounding(level: int) -> int:
+    """The fee rounding of a new order."""
+    if level >= levels.NEAREST_FEES:
+        return TO_NEAREST
+    return 0 if level >= levels.RUNNING_FEES else PER_LOT
+
+
+def running_fee(assets: InstrumentAssets, order: Order, price: int, quantity: int, rate: int, max_rebate: int) -> int:
+    """The fee of an order's next fill.  The amount added by rounding up is credited to the order's next fee."""
+    amount = _charged(assets, order.side, price, quantity)
+    prepaid = max(order.fee_rounding, 0)
+    fee = max(fee_of(amount, rate, prepaid), -max_rebate)
+    order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)
+    return fee
 
 
 def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: int) -> int:

@@ -16,7 +16,7 @@ from matchengine.exchange.books import Clearance
 from matchengine.exchange.full_reports import Liquidity
 from matchengine.exchange.queries import InstrumentAssets
 from matchengine.exchange.reference.accounts import Booking
-from matchengine.exchange.reference.funds import affordable, fee_of, fill_fee
+from matchengine.exchange.reference.funds import affordable, fee_of, fill_fee, running_fee
 from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook, PegPrices, PricedOrder
 from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, Order, opposite, price_key
 from matchengine.exchange.reference.reports import Fill, Reports
@@ -259,7 +259,6 @@ class Matching:
     def reach(self, book: OrderBook, taker: Order, limit: int) -> Reach:
         """The bounds on the sweep of a taker whose limit price is ``limit`` (0: none)."""
         is_market_buy = taker.side == BUY and not limit
-        low, high = book.band()
         if clearance := self._state.clearance:
             funds = price_key(opposite(taker.side), clearance.worst_price)
         else:
@@ -268,8 +267,18 @@ class Matching:
             collar=MAX_INT64 if limit else _collar(book, opposite(taker.side)),
             funds=funds,
             notional=self.highest_price(taker) if is_market_buy else MAX_INT64,
-            band=high if taker.side == BUY else -low,
+            band=self._band(book, opposite(taker.side)),
         )
+
+    def _band(self, book: OrderBook, side: int) -> int:
+        """The key of the worst price on ``side`` at which the bands let a taker trade."""
+        low, high = book.band()
+        key = high if side == SELL else -low
+        best = book.best(side)
+        # The first trade will set the reference price, and the rest of its sweep must keep to the band too.
+        if best and book.lacks_reference(self._state.level):
+            return min(key, price_key(side, best) + book.rules[Rule.STATIC_BAND])
+        return key
 
     def _highest_payable_price(self, book: OrderBook, taker: Order) -> int:
         """The highest price at which a market buy could pay for all its lots; MAX_INT64 if this bound does not apply.
@@ -479,8 +488,8 @@ class Matching:
         taker_rate = self._state.taker_rate(taker)
         # The taker's fee pays for the maker's rebate, so the rebate cannot be larger.
         maker_rate = max(self._state.maker_rate(maker), -taker_rate)
-        self._execute(book, taker, Fill(trade_id, price, quantity, Liquidity.TAKER), taker_rate)
-        self._execute(book, maker, Fill(trade_id, price, quantity, Liquidity.MAKER), maker_rate)
+        taker_fee = self._execute(book, taker, Fill(trade_id, price, quantity, Liquidity.TAKER), taker_rate)
+        self._execute(book, maker, Fill(trade_id, price, quantity, Liquidity.MAKER), maker_rate, taker_fee)
         if maker.peg:
             trade = Fill(trade_id=trade_id, price=price, quantity=quantity)
             self._reports.trade_beside_book(UpdateAction.UNSEEN, maker.side, book.instrument, trade)
@@ -513,17 +522,18 @@ class Matching:
             book.keep_trade(state.last_trade_id, price, quantity)
         if state.level >= levels.SEQUENCES:
             book.note_trade(state.time, state.level, price, quantity)
+        book.adopt_reference(state.level)
         return state.last_trade_id
 
-    def _execute(self, book: OrderBook, order: Order, fill: Fill, rate: int) -> None:
-        """One side of a trade: release what was reserved for it, settle it, and report it."""
+    def _execute(self, book: OrderBook, order: Order, fill: Fill, rate: int, taker_fee: int = 0) -> int:
+        """One side of a trade: release what was reserved for it, settle it, and report it; returns the fee paid."""
         state = self._state
         assets = book.assets
         price = fill.price
         quantity = fill.quantity
         state.outrun_leg(order)
         # Compute the fee before the hold is reduced, because the new hold depends on the fee's rounding.
-        fee = self._fee(book, assets, order, fill, rate) if assets else 0
+        fee = self._fee(book, assets, order, fill, rate, taker_fee) if assets else 0
         state.set_leaves(order, order.leaves - quantity)
         order.cum += quantity
         if order.notional is not None:
@@ -539,12 +549,20 @@ class Matching:
         if assets and paid and paid.fee:
             state.funds.post(assets.fee_account, paid.fee_asset, paid.fee)
             self._reports.fee(assets.fee_account, order, fill.trade_id, paid)
+        return fee
 
-    def _fee(self, book: OrderBook, assets: InstrumentAssets, order: Order, fill: Fill, rate: int) -> int:
+    def _fee(
+        self, book: OrderBook, assets: InstrumentAssets, order: Order, fill: Fill, rate: int, taker_fee: int
+    ) -> int:
         """What an order pays for its next fill in an instrument with assets."""
-        if self._state.level >= levels.RUNNING_FEES:
-            return self._state.funds.running_fee(assets, order, fill.price, fill.quantity, rate)
-        return fill_fee(assets, book.rules, order.side, fill.price, fill.quantity, fill.liquidity)
+        state = self._state
+        if state.level < levels.RUNNING_FEES:
+            return fill_fee(assets, book.rules, order.side, fill.price, fill.quantity, fill.liquidity)
+        if state.level >= levels.NEAREST_FEES:
+            max_rebate = taker_fee
+        else:
+            max_rebate = state.funds.balance(assets.fee_account, assets.quote).free
+        return running_fee(assets, order, fill.price, fill.quantity, rate, max_rebate)
 
     def _book_position(self, book: OrderBook, order: Order, fill: Fill, rate: int) -> Booking | None:
         """Add a fill to its account's position.  In an instrument without assets, the fee is recorded but not paid."""

@@ -202,6 +202,16 @@ class OrderBook:
                 high = min(high, middle + width)
         return low, high
 
+    def lacks_reference(self, level: int) -> bool:
+        """Whether a static band has to find its own reference price."""
+        is_unanchored = bool(self.rules[Rule.STATIC_BAND]) and not self.rules[Rule.REFERENCE_PRICE]
+        return is_unanchored and level >= levels.ADOPTED_REFERENCES
+
+    def adopt_reference(self, level: int) -> None:
+        """Give a static band that lacks a reference price the last price, if there is one."""
+        if self.lacks_reference(level):
+            self.rules[Rule.REFERENCE_PRICE] = self.last_price
+
     def pegged(self, side: int, peg: int, offset: int) -> int:
         """The current price of a peg with its offset, or 0 if it has none."""
         return pegged(side, peg, offset, self.best(side), self.best(opposite(side)))

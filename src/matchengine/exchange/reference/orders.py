@@ -69,8 +69,9 @@ class Order(msgspec.Struct, gc=False):
     held: int = 0
     #: The price at which a buy without a limit holds funds while it waits.
     hold_price: int = 0
-    #: By how much the fees so far were rounded up, in millionths of a unit.  This is credited to the next fee.  The
-    #: value PER_LOT marks an order entered below the level RUNNING_FEES, whose hold rounds the fee for each lot.
+    #: The millionths of a unit that are credited to the next fee: those that the order began with, plus the rounding of
+    #: its fees so far.  The value PER_LOT marks an order entered below the level RUNNING_FEES, whose hold rounds the
+    #: fee for each lot.
     fee_rounding: int = PER_LOT
 
     # The next three fields matter only while a new order is the taker.

@@ -6,6 +6,7 @@ so that all of these stay in step.
 
 from collections.abc import Collection
 
+from matchengine.exchange import levels
 from matchengine.exchange.books import Clearance
 from matchengine.exchange.fee_rates import charged_rate
 from matchengine.exchange.queries import OpenOrder
@@ -16,7 +17,7 @@ from matchengine.exchange.reference.orders import FOR_CLOSE, Order
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.reference.rules import Rules, lowest
 from matchengine.exchange.reference.texts import Texts
-from matchengine.exchange.types import A_DAY, Limit, Phase, Rule, TimeInForce
+from matchengine.exchange.types import A_DAY, Limit, Phase, Reason, Rule, TimeInForce
 
 
 class State:
@@ -32,6 +33,8 @@ class State:
         self.time = 0
         #: The clearing house's pre-trade verdict on the current futures command; None for a batch without one.
         self.clearance: Clearance | None = None
+        #: The reason that the current batch gives for the orders that its mass cancel ends.
+        self.cancel_reason = Reason.NONE
         self.last_order_id = 0
         self.last_trade_id = 0
         #: The last time priority number (``Order.place``) given to a hidden order.  Snapshots store this counter.
@@ -153,6 +156,10 @@ class State:
             return None
         free = self.funds.spendable(book.assets, order)
         return affordable(book.assets, self.taker_rate(order), free, max(order.fee_rounding, 0))
+
+    def credited_to(self, order: Order) -> int:
+        """What counts as prepaid of its fee when the funds of a market buy are checked before it trades."""
+        return max(order.fee_rounding, 0) if self.level >= levels.NEAREST_FEES else 0
 
     def maker_rate(self, order: Order) -> int:
         """The fee rate of an order's account as a maker, before a rebate is capped."""

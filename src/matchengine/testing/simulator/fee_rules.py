@@ -52,7 +52,7 @@ class _Tariff(NamedTuple):
             amount = fill.last_px * fill.last_qty * self.assets.quote_per_amount
         max_rebate = 0 if fill.liquidity == Liquidity.AUCTION else self.rate(taker, Limit.TAKER_FEE)
         exact = amount * max(rate, -max_rebate)
-        # An order's fees are rounded together, and a rebate can find the fee account empty.
+        # An order's fees are rounded together, and a rebate is capped by the taker's fee.
         return exact - WHOLE_RATE < fill.settlement.fee * WHOLE_RATE < max(exact, 0) + WHOLE_RATE
 
 

@@ -13,7 +13,6 @@ from matchengine.tools.chaos.call_history import CallHistory, Setting, decimal_p
 from matchengine.tools.chaos.pace import pace
 from matchengine.tools.chaos.traders import MIDDLE, ChaosMarket
 from matchengine.venue.client.exchange import ExchangeClient
-from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
 _OPEN_S: Final = 5.0
 #: How long trading goes on, and for how long it is stopped.
@@ -73,8 +72,7 @@ class ChaosOperator:
         """If an error is raised, the outcome stays unknown."""
         record = self._history.begin(symbol, _OPERATOR, setting)
         if isinstance(setting.name, Rule):
-            with collect_fee_warnings():  # nobody pays these fees
-                await client.set_rules(symbol, **as_keyword(setting))
+            await client.set_rules(symbol, **as_keyword(setting))
         else:
             await client.set_limits(setting.account, symbol, **as_keyword(setting))
         record.end(None)

@@ -49,7 +49,6 @@ from matchengine.tools.chaos.pace import pace
 from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.venue.client.fee_warnings import collect_fee_warnings
 
 #: The assets of all instruments that have some, with their decimals.
 BASE: Final = "COIN"
@@ -177,8 +176,7 @@ class ChaosMarket:
                         symbol, BASE, QUOTE, fee_account=FEE_ACCOUNT, fee_mode=mode, max_fee=_TAKER_FEE
                     )
                     # These fees are meant to need rounding, which the audit checks.
-                    with collect_fee_warnings():
-                        await client.set_rules(symbol, positions=True, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
+                    await client.set_rules(symbol, positions=True, maker_fee=maker_fee, taker_fee=_TAKER_FEE)
                 self.listed.append(symbol)
         self.symbols = symbols
 

@@ -8,7 +8,6 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
-from functools import cached_property
 from typing import Any, Final, Literal, Unpack, cast
 
 from google.protobuf.message_factory import GetMessageClass
@@ -25,7 +24,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import fundings
-from matchengine.venue.client.account_fees import FEE_NAMES, fees_request
+from matchengine.venue.client.account_fees import fees_request
 from matchengine.venue.client.arguments import (
     DecimalValue,
     FeeArguments,
@@ -36,8 +35,6 @@ from matchengine.venue.client.arguments import (
     whole_number,
     with_decimal_texts,
 )
-from matchengine.venue.client.fee_rounding import SIZE_RULES
-from matchengine.venue.client.fee_warnings import FeeWarnings
 from matchengine.venue.client.order_wire import Batch, MethodCall
 
 #: In one request.
@@ -53,10 +50,6 @@ _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVE
 
 class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
     """The base class of :class:`matchengine.ExchangeClient`, which adds orders."""
-
-    @cached_property
-    def _fee_warnings(self) -> FeeWarnings:
-        return FeeWarnings()
 
     # --- instruments -----------------------------------------------------------------------
 
@@ -96,12 +89,9 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Change the tick size, lot size or both of an instrument without open orders.
 
         The instrument gets a new number, and keeps its positions, limits and rules.  Returns the response, whose
-        ``reason`` is set if the exchange refused.  Warns like :meth:`set_rules`.
+        ``reason`` is set if the exchange refused.
         """
-        response = await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
-        if not response.reason:
-            await self._fee_warnings.judge_market(self, symbol)
-        return response
+        return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
 
     async def delist_instrument(self, symbol: str, *, cancel_orders: bool = False) -> pb.AddInstrumentResponse:
         """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused.
@@ -135,17 +125,12 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
         the instrument.  Raises RefusedError for an invalid value.
-
-        Fees are rounded up.  If that multiplies the fee of the smallest order, the rules are set all the same, and a
-        UserWarning names the remedies.
         """
         fields = with_decimal_texts(rules)
         if (rules.get("maker_fee") or 0) < 0:
             fields["maker_rebate"] = -fields.pop("maker_fee")
         request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
         await self._set("SetRules", request, f"rules of {symbol}")
-        if not rules.keys().isdisjoint((*FEE_NAMES, *SIZE_RULES)):
-            await self._fee_warnings.judge_market(self, symbol)
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set an account's limits in one instrument or in all.
@@ -194,12 +179,10 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Give an account its own fee rates in an instrument or contract, which also apply to its resting orders.
 
         0 is a rate, None returns to the instrument's rate, and a rate that you leave out stays as it is.
-        ``account_status`` shows the rates.  Safe to repeat; raises RefusedError for an invalid value.  Warns like
-        :meth:`set_rules`.
+        ``account_status`` shows the rates.  Safe to repeat; raises RefusedError for an invalid value.
         """
         request = fees_request(account, symbol, rates)
         await self._set("SetFees", request, f"fees of account {account}")
-        await self._fee_warnings.judge_own_rates(self, symbol, (request.maker_fee, request.taker_fee))
 
     async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
         """Grant a trader more accounts, given as (first, last) ranges; raises RefusedError for an invalid value."""
@@ -241,12 +224,11 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
         Fees go to ``fee_account``.  ``fee_mode`` selects whether they are paid in the quote asset, at rates of up to
         ``max_fee`` millionths, or in the asset received.  Raises RefusedError for an invalid value, or if the
-        instrument has open orders.  Warns like :meth:`set_rules`.
+        instrument has open orders.
         """
         assets = _assets(base, quote, fee_account, fee_mode, max_fee)
         request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
         _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
-        await self._fee_warnings.judge_market(self, symbol)
 
     async def deposit(
         self,
@@ -416,15 +398,16 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         _require_done(response)
 
     async def freeze(self, account: int) -> None:
-        """Block an account's withdrawals and outgoing transfers until :meth:`unfreeze` is called.
+        """Stop money from leaving an account until :meth:`unfreeze` is called.
 
-        The account can still trade unless :meth:`set_limits` blocks it, and its open withdrawals can still be posted or
-        voided.  Raises RefusedError if the exchange refuses.
+        Its withdrawals, outgoing transfers and spot orders are rejected, and its open spot orders are cancelled.  In a
+        contract it can only reduce.  Its open withdrawals can still be posted or voided.  Raises RefusedError if the
+        exchange refuses.
         """
         await self._set_frozen(account, is_frozen=True)
 
     async def unfreeze(self, account: int) -> None:
-        """Allow an account's withdrawals and transfers again.  With certificates, this requires an administrator."""
+        """End a freeze; a block stays.  With certificates, this requires an administrator."""
         await self._set_frozen(account, is_frozen=False)
 
     async def _set_frozen(self, account: int, *, is_frozen: bool) -> None:

@@ -110,8 +110,8 @@ class WrittenRules(TypedDict, total=False):
         The static price band: the maximum distance of a trade from the reference price, as a price difference such as
         `5.00`. An order that would trade outside the band starts a volatility auction.
     reference_price
-        The centre of the static band, which has no effect without it. While a static band is set, each auction price
-        becomes the new reference price.
+        The centre of the static band. A band without one takes the last price, or else that of the first trade. While a
+        static band is set, each auction price becomes the new reference price.
     cancel_beyond_band
         Cancel the part of an order that would trade outside a price band, instead of starting a volatility auction.
     positions

@@ -29,7 +29,6 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
 from matchengine.venue.client.arguments import PhaseName, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
-from matchengine.venue.client.fee_warnings import collect_fee_warnings
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 from matchengine.venue.client.new_listings import list_new_instrument
 from matchengine.venue.client.packed_pages import page_rows
@@ -272,10 +271,9 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
         if not is_listed and (reason := (await list_new_instrument(client, symbol, tick, lot, wanted)).reason):
             raise RefusedError(f"{reason}: {explain_listing(symbol, reason) or 'the exchange has refused it'}")
         try:
-            with collect_fee_warnings() as warnings:
-                await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
-                if is_listed:
-                    await client.set_assets(symbol, **wanted)
+            await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
+            if is_listed:
+                await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
                 await client.set_rules(
@@ -283,7 +281,7 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
                 )
             raise
     await desk.market_data.symbols()  # so that the next request finds it
-    return {"text": ". ".join([text, *warnings.values()])}
+    return {"text": text}
 
 
 async def set_phase(desk: Desk, call: Call) -> dict[str, str]:

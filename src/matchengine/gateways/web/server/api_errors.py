@@ -122,6 +122,7 @@ _REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
     "MAX_STOP_ORDERS_REACHED": (-1013, "Filter failure: MAX_NUM_ALGO_ORDERS"),
     "MAX_OCO_PAIRS_REACHED": (-1013, "Filter failure: MAX_NUM_ORDER_LISTS"),
     "ACCOUNT_BLOCKED": (-2010, "This action is disabled on this account."),
+    "ACCOUNT_FROZEN": (-2010, "This action is disabled on this account."),
     "ACCOUNT_NOT_GRANTED": NOT_PERMITTED,
     "TOO_FAST": (-1015, "Too many new orders.", 429),
 }

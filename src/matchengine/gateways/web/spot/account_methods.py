@@ -170,7 +170,7 @@ async def account(spot: Spot, call: Call) -> dict[str, Any]:
     found, rows = await read_account(reader, spot.server.settings.quote, omit_zeros=omit_zeros)
     return {
         **commissions.of_account(found.overview),
-        "canTrade": not found.limits.blocked,
+        "canTrade": not (found.limits.blocked or found.frozen),
         # At Binance, these describe the account and not the key.
         "canWithdraw": spot.as_binance,
         "canDeposit": spot.as_binance,

@@ -35,11 +35,12 @@ async def _has_futures(spot: Spot) -> bool:
 
 async def key_rights(spot: Spot, call: Call) -> dict[str, Any]:
     """What the key may do.  The key file does not record when it was made."""
-    may_trade = not await _is_blocked(spot, call)
+    status = await spot.server.reader_of(call).account_status(omit_settled=True)
+    may_trade = not status.limits.blocked
     has_futures = await _has_futures(spot)
     rights = {
         "enableReading": True,
-        "enableSpotAndMarginTrading": may_trade,
+        "enableSpotAndMarginTrading": may_trade and not status.frozen,
         "enableFutures": may_trade and has_futures,
         "permitsUniversalTransfer": has_futures,
     }
