@@ -51,6 +51,7 @@ def test_the_venue_announces_and_enforces_what_was_saved():
         row = call("GET", "exchangeInfo")["symbols"][-1]
         assert {key: row[key] for key in SOL} == SOL
         assert BRACKETS[0].items() <= call("GET", "leverageBracket")[0]["brackets"][0].items()
+        venue.set_mark("SOLUSDT", "150")
         bid = {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "price": "150", "quantity": "1"}
         changes = [{}, {"price": "150.0001"}, {"price": "150.00001"}, {"quantity": "1.01"}, {"quantity": "1.001"}]
         codes = [call("POST", "order", **bid | change).get("code") for change in changes]

@@ -67,6 +67,7 @@ def test_the_listen_key_is_the_same_as_by_rest(bot, ask):
 @pytest.mark.ci
 def test_a_session_stands_for_its_key_and_has_the_limits_of_futures():
     with futures_venue("venue.strict.as_binance = false") as venue, asking(venue) as ask:
+        venue.set_mark("BTCUSDT", "50000")
         bot = next(bots_of(venue))
         ask("session.logon", bot.key)
         response = ask("order.place", **BID, timestamp=now_ms(), recvWindow=60_000)
