@@ -42,7 +42,7 @@ submit COIN buy --amount 55 --id 1 --account 3
 submit COIN buy 5 9.00 --until 2200-01-01T00:00 --id bid
 submit COIN buy 2 --stop 8.00 --take-profit --id profit --account 3
 bust 1
-account freeze 1
+account freeze 4
 """
 #: Only the log and the journal have these.  They also change rows that are exported already.
 LATER = """
@@ -51,7 +51,7 @@ withdraw post bank 3
 submit COIN buy 3 10.00 --id 2
 reduce bid 1
 bust 2
-account freeze 2
+account freeze 5
 """
 PAST = [
     "orders --past --all-accounts",

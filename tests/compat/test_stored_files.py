@@ -30,6 +30,9 @@ WITH_FEES_BY_FILL = ("0.2.0", "0.3.0")
 ABOUT_FEES = {"fee", "fees", "cash", "text"}
 #: In these releases, a pause of the cluster ends leases.  By today's rules it ends none, as in 0.6.0.
 WITH_LEASES_ENDING_IN_PAUSES = ("0.4.0", "0.5.0")
+#: The releases up to 0.11.0 froze the two accounts that trade in the stored venue.  Today's rules stop their trading.
+FROZEN_TRADERS = [1, 2]
+ABOUT_TRADING = ("submit ", "bust ", "then balances", "then book", "then orders", "then account")
 
 
 def as_known_to(old, new):
@@ -75,6 +78,18 @@ def read(told):
     return found
 
 
+def has_frozen_traders(before):
+    return "asset status" in before and before["asset status"][1][0].get("frozen_accounts") == FROZEN_TRADERS
+
+
+def check_frozen_traders(after):
+    """Their stored orders have ended, their holds are free, and their new orders are rejected."""
+    rows = [row for row in after["then balances --all-accounts"][1] if row["account"] in FROZEN_TRADERS]
+    assert {Decimal(row["locked"]) for row in rows} == {0}
+    reports = [each for name in after if name.startswith("submit ") for each in after[name][1]]
+    assert [each["reason"] for each in reports] == ["ACCOUNT_FROZEN"] * 2
+
+
 @pytest.mark.parametrize(("version", "kind"), [*cases()])
 @pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # see SETTINGS_WITHOUT_EFFECT
 def test_stored_files_give_the_answers_of_their_release(version, kind, tmp_path, request):
@@ -92,4 +107,8 @@ def test_stored_files_give_the_answers_of_their_release(version, kind, tmp_path,
         after = dict(told)
     changed = ABOUT_FEES if version in WITH_FEES_BY_FILL else ()
     expected_after = without(changed, {name: each for name, each in expected.items() if name not in before})
+    if has_frozen_traders(before):
+        check_frozen_traders(after)
+        expected_after = {name: each for name, each in expected_after.items() if not name.startswith(ABOUT_TRADING)}
+        after = {name: each for name, each in after.items() if not name.startswith(ABOUT_TRADING)}
     assert as_known_to(expected_after, after) == expected_after

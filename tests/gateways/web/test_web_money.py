@@ -36,6 +36,17 @@ async def hear(socket, count):
     ]
 
 
+async def test_a_frozen_account_is_told_that_it_cannot_trade():
+    async with funded() as (trader, other, _):
+        await trader.ask("order", "POST", **ETH, **LIMIT, quantity=1, price=90)
+        await other.freeze(trader.own_key.account)
+        refused = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=1, price=90)
+        assert (refused["code"], refused["msg"]) == (-2010, "This action is disabled on this account.")
+        assert "is frozen" in refused["detail"]
+        assert [each["status"] for each in await trader.ask("allOrders", symbol="COIN")] == ["CANCELED"]
+        assert (await asyncio.to_thread(trader.signed, "GET", "/api/v3/account", trader.own_key))["canTrade"] is False
+
+
 @pytest.mark.ci
 async def test_answers_and_events_follow_the_money():
     async with funded() as (trader, other, _), trader.events() as socket:

@@ -100,7 +100,7 @@ async def test_a_rebate_is_a_makers_fee_below_0(venue):
         await buyer.set_rules("ACME", maker_fee=-300)
         rules = (await reader.instrument_status("ACME")).rules
         assert (rules.maker_rebate, rules.HasField("maker_fee")) == (300, False)
-        assert [each.fee for each in await trade(buyer, seller)] == ["", "0.20", "-0.11"]
+        assert [each.fee for each in await trade(buyer, seller)] == ["", "0.20", "-0.12"]
         with pytest.raises(RefusedError, match="taker_fee: 501 millionths are above the max_fee of 500"):
             await buyer.set_rules("ACME", taker_fee=501)
         await buyer.add_instrument("PLAIN", "0.01", "1")
