@@ -64,7 +64,7 @@ def trading(serving, exchange_node):
 
 
 async def test_batches_are_answered_as_over_grpc(trading, exchange_node):
-    async with trading() as (client, _), ExchangeClient([exchange_node.served_at]) as other:
+    async with trading() as (client, _), ExchangeClient([exchange_node.served_at], recv_window_s=None) as other:
         answers = [await each.apply(batch(1 + n, 3)) for n, each in ((0, client), (10, other))]
         assert [cl_ord_ids(answer.packed) for answer in answers] == [[1, 2, 3], [11, 12, 13]]
         ours, theirs = ({field.name for field, _ in answer.ListFields()} for answer in answers)

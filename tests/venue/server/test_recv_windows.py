@@ -10,6 +10,7 @@ import pytest
 import memory_backend
 from gateway_orders import new_key, session_of
 from matchengine import DeadlineError, SessionExpiredError, StoppedError
+from matchengine.exchange.client_ids import number_of
 from matchengine.replication.host import clock_watch
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.server import cluster
@@ -241,9 +242,9 @@ async def test_orders_and_cancels_that_are_in_time_share_a_batch(venue):
         assert client.session.acknowledged == before + 1
 
 
-@pytest.mark.parametrize("has_given_up", [False, True])
+@pytest.mark.parametrize(("name", "has_given_up"), [("a", False), ("a", True), (number_of("a"), False)])
 async def test_a_cancel_that_is_sent_again_stays_before_a_newer_order_with_its_id(
-    venue, stamps, on_arrival, has_given_up
+    venue, stamps, on_arrival, name, has_given_up
 ):
     newer = []
 
@@ -257,7 +258,7 @@ async def test_a_cancel_that_is_sent_again_stays_before_a_newer_order_with_its_i
     async with venue() as address, ExchangeClient(address, timeout_s=WINDOW_S) as client:
         await client.send(bid("a"))
         on_arrival(stall)
-        canceling = asyncio.create_task(client.cancel("a"))
+        canceling = asyncio.create_task(client.cancel(name))
         with pytest.raises(DeadlineError):
             await asyncio.create_task(buy(client))
         assert [(report.exec_type, report.order_id) for report in await newer[0]] == [("0", 2)]

@@ -313,7 +313,8 @@ def time_of_day_ns(text: str) -> int:
 
 def set_client_id(message: Any, prefix: str, name: int | str) -> None:
     """Set a client order id, which is a number or a text."""
-    setattr(message, f"{prefix}{'text_id' if isinstance(name, str) else 'cl_ord_id'}", name)
+    field = "text_id" if isinstance(name, str) else "cl_ord_id"
+    setattr(message, prefix + field, name)
 
 
 def decimal_text(field: str, value: object) -> str:

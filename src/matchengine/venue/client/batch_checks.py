@@ -9,12 +9,11 @@ from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
 from matchengine.exchange.types import CommandType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_wire import Batch, TimedBatch
+from matchengine.venue.client.windows import MAX_RECV_WINDOW_S
 
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
 MAX_TYPED_BYTES: Final = 2048
-#: A day.
-MAX_RECV_WINDOW_S: Final = 86_400
 
 
 def check_recv_window(recv_window_s: float, *, order_entry: bool) -> None:

@@ -9,35 +9,56 @@ command could be in the way of a mass cancellation.
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 
-from matchengine.exchange.client_ids import number_of
-from matchengine.util.work_in_flight import wait_until_done
+from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.callers import Caller
 
-#: An account, and the number of a client id.
-type _Name = tuple[int, int]
+#: An account, and a client id as a text.
+type _Name = tuple[int, str]
+
+
+class _CancelsOfBatch:
+    """Most batches are answered before the next one leaves, so their ids are collected only when they are needed."""
+
+    def __init__(self, callers: Sequence[Caller[pb.Report]]) -> None:
+        self._callers = callers
+
+    @cached_property
+    def _names(self) -> set[_Name] | None:
+        """None if a cancel has the hash of a text, as reports give it.  To hash each order's id is too slow."""
+        names = set[_Name]()
+        for caller in self._callers:
+            for command in caller.commands:
+                cancel = command.cancel
+                if cancel.orig_cl_ord_id >= FIRST_TEXT:
+                    return None
+                names.add((command.account, cancel.orig_text_id or str(cancel.orig_cl_ord_id)))
+        return names
+
+    def may_hit(self, names: set[_Name]) -> bool:
+        """Whether one of the cancels may be for an order with one of these names."""
+        return self._names is None or not self._names.isdisjoint(names)
 
 
 class SharedCancels:
-    """The orders that are named by cancels which may have to be sent again."""
+    """The cancels that may have to be sent again."""
 
     def __init__(self) -> None:
-        self._names: dict[asyncio.Future[None], set[_Name]] = {}
+        self._open: dict[asyncio.Future[None], _CancelsOfBatch] = {}
 
-    def add(self, cancels: Iterable[Caller[pb.Report]], settled: asyncio.Future[None]) -> None:
+    def add(self, cancels: Sequence[Caller[pb.Report]], settled: asyncio.Future[None]) -> None:
         """Note the cancels of a batch, until ``settled`` is done."""
-        commands = [command for caller in cancels for command in caller.commands]
-        self._names[settled] = {_target(command.account, command.cancel) for command in commands}
-        settled.add_done_callback(self._names.pop)
+        self._open[settled] = _CancelsOfBatch(cancels)
+        settled.add_done_callback(self._open.pop)
 
-    async def make_way_for(self, callers: Sequence[Caller[pb.Report]]) -> None:
-        """Return when these callers cannot overtake a cancel that has one of their client ids."""
-        if not self._names:
-            return
-        wanted = _names_in([command for caller in callers if caller.window for command in caller.commands])
-        if in_the_way := [settled for settled, names in self._names.items() if not names.isdisjoint(wanted)]:
-            await wait_until_done(in_the_way)
+    def in_the_way_of(self, callers: Sequence[Caller[pb.Report]]) -> list[asyncio.Future[None]]:
+        """What has to be settled, so that these callers cannot overtake a cancel with one of their client ids."""
+        if not self._open:
+            return []
+        names = _names_in([command for caller in callers if caller.window for command in caller.commands])
+        return [settled for settled, cancels in self._open.items() if cancels.may_hit(names)]
 
 
 def _names_in(commands: Iterable[pb.Command]) -> set[_Name]:
@@ -45,16 +66,10 @@ def _names_in(commands: Iterable[pb.Command]) -> set[_Name]:
     names = set[_Name]()
     for command in commands:
         if command.HasField("new_order"):
-            names.add(_new_name(command.account, command.new_order))
+            order = command.new_order
+            names.add((command.account, order.text_id or str(order.cl_ord_id)))
         elif command.HasField("replace"):
-            names.add(_new_name(command.account, command.replace))
-            names.add(_target(command.account, command.replace))
+            change = command.replace
+            names.add((command.account, change.text_id or str(change.cl_ord_id)))
+            names.add((command.account, change.orig_text_id or str(change.orig_cl_ord_id)))
     return names
-
-
-def _new_name(account: int, order: pb.NewOrder | pb.ReplaceOrder) -> _Name:
-    return account, order.cl_ord_id or number_of(order.text_id)
-
-
-def _target(account: int, change: pb.CancelOrder | pb.ReplaceOrder) -> _Name:
-    return account, change.orig_cl_ord_id or number_of(change.orig_text_id)

@@ -16,6 +16,9 @@ from matchengine.replication.sessions.request_table import NO_DEADLINE
 
 #: A deadline that has passed at any leader.
 _PAST_NS: Final = 1
+#: A day.
+MAX_RECV_WINDOW_S: Final = 86_400
+_SHARED_NS: Final = 1_000_000
 
 
 def too_late() -> DeadlineError:
@@ -49,9 +52,30 @@ class Window(msgspec.Struct, frozen=True, gc=False):
     @classmethod
     def shared(cls, windows: Sequence[Window]) -> Window:
         """The window of requests that are executed together or not at all."""
+        if len(windows) == 1:
+            return windows[0]
         monotonic_ns = min([window.monotonic_ns for window in windows])
         wall_ns = min([window.wall_ns for window in windows])
         return cls(monotonic_ns, wall_ns)
+
+
+class CallWindows:
+    """Makes the windows of calls.  Those of one millisecond share the first one's, to save time for each order."""
+
+    def __init__(self) -> None:
+        self._length_s = 0.0
+        self._made_ns = 0
+        self._window = Window(0, 0)
+
+    def from_now(self, length_s: float) -> Window:
+        """The window of a call that begins now; it lasts at most a day."""
+        now_ns = time.monotonic_ns()
+        is_recent = 0 <= now_ns - self._made_ns < _SHARED_NS
+        if not is_recent or length_s != self._length_s:
+            self._length_s = length_s
+            self._made_ns = now_ns
+            self._window = Window.from_now(round(min(length_s, MAX_RECV_WINDOW_S) * 1e9))
+        return self._window
 
 
 class LeaderClock:
