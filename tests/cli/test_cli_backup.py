@@ -40,7 +40,7 @@ def test_a_misspelt_option_is_not_taken_for_the_file():
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("options", [["--journal"], []])
+@pytest.mark.parametrize("options", [[], ["--no-journal"]])
 def test_a_backup_goes_through_pipes_and_a_cut_one_leaves_nothing(tmp_path, monkeypatch, options):
     with Venue() as venue:
         venue.client("alice").new_order("BTCUSDT", SELL, "1", "100", cl_ord_id=1)
@@ -59,6 +59,6 @@ def test_a_backup_goes_through_pipes_and_a_cut_one_leaves_nothing(tmp_path, monk
         assert (done.code, "standard input: the backup is damaged or incomplete" in done.err) == (2, True), done.err
         assert not list(tmp_path.glob("new/*"))
     done = restore(saved.stdout, "whole")
-    assert (done.code, "its journal is complete\n" in done.out) == (0, bool(options)), done.err
-    if options:
+    assert (done.code, "its journal is complete\n" in done.out) == (0, not options), done.err
+    if not options:
         assert run_here("audit", tmp_path / "new").code == 0
