@@ -49,6 +49,7 @@ from matchengine.exchange.instruments import (
 )
 from matchengine.exchange.recent_trades import converted_trades, only_median
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, bounded_chunks, encode_head, encode_header
+from matchengine.exchange.snapshot_loading import load_snapshot
 from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
@@ -56,10 +57,8 @@ from matchengine.exchange.types import (
     OPERATOR_FUTURES_COMMANDS,
     CommandType,
     ExecType,
-    Limit,
     Listing,
     OrdStatus,
-    Phase,
     Reason,
     Rule,
 )
@@ -78,8 +77,6 @@ _WORK: Final = 8192
 _LITTLE_WORK: Final = _WORK // 8
 #: Maximum number of freezes, or of rule changes from calendars, that one step applies.
 _SETTINGS_AT_ONCE: Final = 64
-#: Accounts that are checked per step while a snapshot is loaded.
-_ACCOUNTS_AT_ONCE: Final = 8192
 
 #: The command types that a batch of rules may contain.
 _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
@@ -591,7 +588,7 @@ class MatchingEngine(EngineQueries):
     def _change_over(self) -> Generator[None]:
         """Move the state from the reference book into a kernel, by writing and loading a snapshot."""
         kernel = self._new_books(self._level)
-        _, _, futures = yield from _load(kernel, ExchangeSnapshotReader(self._snapshot()))
+        _, _, futures = yield from load_snapshot(kernel, ExchangeSnapshotReader(self._snapshot()))
         self._earlier_reasons.update(self._books.reasons())
         self._use(kernel, futures)
         self._must_change_over = False
@@ -677,7 +674,7 @@ class MatchingEngine(EngineQueries):
         reader = ExchangeSnapshotReader(chunks)
         # Load into new books, which replace the old ones only after the whole snapshot has proved valid.
         books = self._new_books(reader.level)
-        grants, self._treasury, futures = _finish(_load(books, reader))
+        grants, self._treasury, futures = _finish(load_snapshot(books, reader))
         self._table, self._time, self._level = reader.table, reader.time, reader.level
         self.grants, self.gateway_sessions, self.calendars = grants, reader.gateway_sessions, reader.calendars
         self._adopt(books, futures)
@@ -789,43 +786,6 @@ def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> Bat
         [change for outcome in every for change in outcome.phases],
         [*sequences.values()],
     )
-
-
-def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None, tuple[Grants, Treasury, State]]:
-    """Load a snapshot into new books, in steps, and return the state kept outside them; ValueError if invalid."""
-    yield from books.load_accounts(reader)
-    grants = reader.grants()
-    reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
-    treasury = Treasury()
-    reader.read_treasury(partial(treasury.load, reader.level))
-    yield from books.load_orders(reader)
-    futures = State()
-    futures.has_fixed_marks = reader.level >= levels.FIXED_MARKS
-    loader = futures_snapshot.Loader(futures, reader.take, books)
-    if reader.level >= levels.FUTURES:
-        yield from loader.load(reader.table, treasury.assets)
-    if reader.level >= levels.FAIR_CONTRACTS:
-        yield from loader.load_timers()
-    if reader.level >= levels.PROFIT_TOTALS:
-        yield from loader.load_unearned()
-    reader.finish()
-    for place, (account, count) in enumerate(reader.order_counts.items(), 1):
-        if books.limit(account, Limit.ORDERS) != count:
-            raise ValueError(f"snapshot: account {account} does not have {count} open orders")
-        if not place % _ACCOUNTS_AT_ONCE:
-            yield
-    for instrument in reader.table.all():
-        is_delisted = books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED
-        if is_delisted and (books.rule(instrument.number, Rule.DUE) or books.rule(instrument.number, Rule.DAY_END)):
-            raise ValueError(f"snapshot: instrument {instrument.number} is delisted, but a phase of it is due")
-        if not is_delisted and reader.table.find(instrument.symbol) is not instrument:
-            raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")
-        if is_delisted and books.has_orders(instrument.number):
-            raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
-        if is_delisted:
-            reader.table.delist(instrument.number)
-    yield from treasury.verify(reader.table, books, futures.money())
-    return grants, treasury, futures
 
 
 def _finish[T](work: Generator[None, None, T]) -> T:

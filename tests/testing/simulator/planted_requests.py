@@ -39,7 +39,8 @@ REQUESTS = (
     bug("a repetition gets the reports of its neighbour", FirstAnswers.kept_for,
         {"parts_of(kept.sizes)[request]": "parts_of(kept.sizes)[request - 1]"}),
     bug("the keys of a batch with a large answer are not kept", FirstAnswers.remember_all,
-        {"self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own, is_split=is_split)": "pass"}, habits=dividing),
+        {"self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own, is_split=is_split)": "pass"},
+        habits=dividing),
     # --- deadlines ---
     bug("the latest deadline of a batch counts for all", SessionMachine._statuses,
         {"min(table.deadlines)": "max(table.deadlines)"}),

@@ -60,6 +60,7 @@ async def test_rules_are_set_told_and_removed(trading):
     }  # fmt: skip
     rules["price_steps"] = "0.00:0.05 1.00:0.10"
     assert {*rules, "phase", "refresh_seed", "maker_rebate"} == set(pb.InstrumentRules.DESCRIPTOR.fields_by_name)
+    del rules["price_digits"]  # it excludes price_steps, and test_enforced_limits.py sets it
     async with trading() as (client, reader):
         await client.set_rules("ACME", **rules, refresh_seed=7)  # this is never told
         status = await reader.instrument_status("ACME")
