@@ -31,6 +31,7 @@ from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint, require_node_threads
 from matchengine.replication.transport.instrumentation import tracing_interceptors
+from matchengine.replication.transport.own_queues import add_own_queues
 from matchengine.replication.transport.server_settings import ServerSettings
 from matchengine.util.bind_errors import bind_failure
 from matchengine.util.shielding import shield_opening
@@ -160,9 +161,11 @@ class Host:
             own_calls=self._own_calls,
         )
         self.run_until_stopped(guard.enforce_deadlines())
-        services = services_of(self._server, guard)
+        handlers: list[grpc.GenericRpcHandler] = [other_clusters]
+        services = services_of(self._server, guard, handlers)
         group.backend.add_to(services)
         self._add_services(services)
+        add_own_queues(self._server, handlers)
         try:
             add_port(self._server, address, None if is_forwarded else tls)
         except RuntimeError as error:

@@ -17,16 +17,16 @@ import grpc
 
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.work_in_flight import wait_until_done
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
+#: Not Status, because probes would then hold up the search for a leader.
+PROBE: Final = "/grpc.health.v1.Health/Check"
 #: A second connection is dialed when the probe has had no response for this long.
 _SILENT_S: Final = 2.0
 #: The timeout for the new connection's handshake and probe.
 _DIAL_S: Final = 5.0
 #: Extra time for the old connection's probe: a node that resumes after a stall answers both probes, in either order.
 _GRACE_S: Final = 0.5
-#: The bounds of the pause between two checks.  The pause doubles while the node answers on neither connection, and
+#: The bounds of the pause between two checks.  The pause doubles while the node is silent or slow, and
 #: jitter shortens it by up to half.
 _MIN_REST_S: Final = 2.0
 _MAX_REST_S: Final = 16.0
@@ -47,6 +47,7 @@ class ConnectionCheck:
         #: Whether a call inside :meth:`until_replaced` has completed during this check.  Then the connection works, and
         #: the probe may just be queued behind other calls on a slow link.
         self._has_served = False
+        self._rest_s = _MIN_REST_S
         self._task: asyncio.Task[None] | None = None
         self._waits: set[asyncio.Timeout] = set()
 
@@ -80,14 +81,17 @@ class ConnectionCheck:
         self._task = None
 
     async def _run(self) -> None:
-        rest_s = _MIN_REST_S
+        clock = asyncio.get_running_loop().time
         # Only a READY channel needs checking: gRPC itself reconnects once it knows that a connection is down.
         while self._is_doubted and self._channel.get_state() is grpc.ChannelConnectivity.READY:
+            began_s = clock()
+            old_connection = self._channel.newest
             has_answered = await self._check()
-            rest_s = _MIN_REST_S if has_answered else min(2 * rest_s, _MAX_REST_S)
+            is_prompt = clock() - began_s < _SILENT_S or self._channel.newest is not old_connection
+            self._rest_s = _MIN_REST_S if has_answered and is_prompt else min(2 * self._rest_s, _MAX_REST_S)
             if has_answered:
                 self._is_doubted = False
-            await asyncio.sleep(rest_s * random.uniform(0.5, 1))
+            await asyncio.sleep(self._rest_s * random.uniform(0.5, 1))
 
     async def _check(self) -> bool:
         """Return whether the node has answered on either connection; False if the old connection's probe fails."""
@@ -136,7 +140,8 @@ class ConnectionCheck:
 async def _is_answered(channel: grpc.aio.Channel) -> bool:
     """Wait for the node's response, which may be a refusal; False for UNAVAILABLE, as when the connection fails."""
     try:
-        await ClusterStub(channel).Status(StatusRequest())
+        probe: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(PROBE)
+        await probe(b"")
     except grpc.aio.AioRpcError as error:
         return error.code() is not grpc.StatusCode.UNAVAILABLE
     return True

@@ -150,27 +150,31 @@ def make_server(open_calls: int = 0, *, has_tls: bool = False, own_options: _Opt
     return guarded(lambda: plain_server(options=tuple(options.items())))
 
 
-def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:
+def services_of(
+    server: grpc.aio.Server, guard: Guard | None = None, added: list[grpc.GenericRpcHandler] | None = None
+) -> grpc.aio.Server:
     """Wrap ``server`` so that every service added to it runs behind ``guard``, if there is one.
 
     Generated code registers every service twice: as a generic handler, and method by method.  With the latter, gRPC
     waits on one future per method for every call, which costs a tenth of a small call's time.  So the wrapper keeps
-    only the generic handler.
+    only the generic handler, and appends it to ``added``.
     """
-    return cast("grpc.aio.Server", _Services(server, guard))
+    return cast("grpc.aio.Server", _Services(server, guard, [] if added is None else added))
 
 
 class _Services:
     """A server wrapper that registers only generic handlers, and passes each of them through ``guard``."""
 
-    def __init__(self, server: grpc.aio.Server, guard: Guard | None) -> None:
+    def __init__(self, server: grpc.aio.Server, guard: Guard | None, added: list[grpc.GenericRpcHandler]) -> None:
         self._server = server
+        self._added = added
         self.guard = guard
 
     def add_generic_rpc_handlers(self, handlers: Any) -> None:
         """Add services."""
-        guard = self.guard
-        self._server.add_generic_rpc_handlers(handlers if guard is None else tuple(map(guard.watch, handlers)))
+        guarded = handlers if self.guard is None else tuple(map(self.guard.watch, handlers))
+        self._added += guarded
+        self._server.add_generic_rpc_handlers(guarded)
 
     def add_registered_method_handlers(self, service: str, handlers: Any) -> None:
         """Do nothing; see :func:`services_of`."""

@@ -22,6 +22,7 @@ from typing import Final, NoReturn
 import grpc
 
 from matchengine.errors import RefusedError
+from matchengine.replication.transport.wake_ups import draining_wake_ups
 from matchengine.util import system
 
 _REMEDY: Final = 'close and drop them before the fork, or start processes with the method "spawn"'
@@ -101,7 +102,8 @@ _endpoints: Final = _Endpoints()
 def guarded[E](make: Callable[[], E]) -> E:
     """Create a channel or server with ``make`` and track it; raises like :func:`require_grpc_threads`."""
     require_grpc_threads()
-    endpoint = make()
+    with draining_wake_ups():
+        endpoint = make()
     _endpoints.add(endpoint)
     return endpoint
 

@@ -23,7 +23,6 @@ from matchengine.tools.chaos.clocks import HostClocks
 from matchengine.tools.chaos.disks import SmallDisk
 from matchengine.tools.chaos.monitor import MONITORING_PORT
 from matchengine.tools.chaos.network import NetworkHost, inside
-from matchengine.tools.chaos.pace import give_precedence
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.journal_pb2 import JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
@@ -96,7 +95,6 @@ class Place:
         """Start the process again."""
         assert self.process is not None
         self.process.start()
-        give_precedence(self.process.pid)
         self.is_expected_up = True
 
     def terminate(self) -> None:

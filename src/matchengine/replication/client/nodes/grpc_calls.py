@@ -97,7 +97,7 @@ class Calls:
                 if found.leads:
                     self._terms[address] = status.term
                 elif not found.leader_address:
-                    self.nodes.ask_for_members(address)
+                    self.nodes.note_leaderless(address, status)
                 elif found.leader_address in self._asking:
                     # The leader is being asked already.  The slower the machines are, the less often this node is.
                     await asyncio.sleep(min(_BACKOFF * (clock() - began_s), MAX_PAUSE_S))

@@ -31,6 +31,8 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 #: The minimum time between two surveys.  Each reads the members, probes non-voters and failed nodes, and times calls.
 SURVEY_S: Final = 5.0
 _MAX_MEMBERS: Final = 32
+#: The longest pause before a node that has not told the members is asked for them again.
+_MAX_MEMBERS_PAUSE_S: Final = 16.0
 
 #: Whether the node on a channel serves a linearizable read in time: it runs, reaches the leader, and has caught up.
 type CurrencyProbe = Callable[[grpc.aio.Channel], Awaitable[bool]]
@@ -71,6 +73,8 @@ class KnownNodes:
         #: Whether each non-voter is up to date.  A discovered one may be unreachable, so it must first pass a probe.
         self._nonvoters: dict[str, bool] = {}
         self._failed = set[str]()
+        #: The last pause of each node that has not answered when it was asked for the members.
+        self._members_pauses_s: dict[str, float] = {}
         self._jobs: dict[tuple[_Job, str], asyncio.Task[Any]] = {}
         self._due_s = -math.inf
 
@@ -245,10 +249,21 @@ class KnownNodes:
         """Learn the members from a node that cannot serve.  Even a removed node, which has no leader, knows them."""
         self._begin(self._ask_for_members, address)
 
+    def note_leaderless(self, address: str, status: StatusResponse) -> None:
+        """As :meth:`ask_for_members`, but without a call if the node's ``status`` tells enough."""
+        if status.members and self.channels.cluster.id:
+            self._remember(status.members)
+        else:
+            self.ask_for_members(address)
+
     async def _ask_for_members(self, address: str) -> None:
+        """The job lasts for a pause, because during an election calls fail far more often than members change."""
+        last_pause_s = self._members_pauses_s.pop(address, ATTEMPT_S / 2)
         if await self.members_at(address):
             await adopt_identity(self.given, self.channels)
-        await asyncio.sleep(ATTEMPT_S)  # during an election, calls fail far more often than members change
+        else:
+            self._members_pauses_s[address] = min(2 * last_pause_s, _MAX_MEMBERS_PAUSE_S)
+        await asyncio.sleep(self._members_pauses_s.get(address, ATTEMPT_S))
 
     def _begin(self, job: _Job, address: str) -> asyncio.Task[Any]:
         """Start ``job`` for one node, unless it is already running there, and return its task."""
