@@ -84,4 +84,5 @@ def test_every_reason_for_a_rejection_has_words_even_without_facts():
     }
     # The node has the words for these.
     of_money = {reason.name for reason in Reason if Reason.UNKNOWN_ASSET <= reason <= Reason.TOO_MANY_FREEZES}
-    assert without_words == {*of_programs, *of_money, "TOO_MANY_GRANTS", "INVALID_CONTRACT"} - {"INVALID_AMOUNT"}
+    expected = {*of_programs, *of_money, "TOO_MANY_GRANTS", "INVALID_CONTRACT"}
+    assert without_words == expected - {"INVALID_AMOUNT", "ACCOUNT_FROZEN"}

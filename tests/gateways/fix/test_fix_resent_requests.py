@@ -79,6 +79,7 @@ async def fills(here):
 async def test_no_rejected_request_passes_for_a_success(market):
     async with market() as here:
         alice = here.alice
+        alice.send("q", (11, "all"), (530, 1), (60, format_time(time.time_ns())))
         alice.order("open", 1, "0.1", "1.00")
         alice.order("filled", 1, "0.1", PRICE)
         with delayed():
@@ -90,14 +91,13 @@ async def test_no_rejected_request_passes_for_a_success(market):
             with delayed():
                 alice.replace("replace", name, 1, "0.2", "1.00")
             alice.cancel("cancel", name, 2)
-        alice.send("q", (11, "all"), (530, 1), (60, format_time(time.time_ns())))
         assert await answers_of_next_gateway(here) == [
+            "j: all",
             "8: I 8 late",
             "j: filled",
             "8: I 8 filled",
             "j: filled",
             *("9: 0 replace", "9: 0 cancel", "9: 2 replace", "9: 2 cancel"),
-            "j: all",
         ]
         assert await here.open_orders() == ["open"]
 

@@ -146,8 +146,8 @@ async def called(services, certificates, nodes, monkeypatch, callers):
     """The status of every method for every caller."""
     found = []
 
-    def hollow_services(server, guard):
-        found.append(Hollow(real(server, guard)))
+    def hollow_services(*arguments):
+        found.append(Hollow(real(*arguments)))
         return found[-1]
 
     real = host.services_of

@@ -25,5 +25,5 @@ async def test_traders_and_funders_are_refused_what_their_roles_do_not_allow(cer
         with pytest.raises(RefusedError, match="'EUR' is not an asset"):
             await funder.deposit(TOMS, "EUR", "1")
         assert (await funder.deposit(TOMS, "USD", "1")).number == 1
-        assert not (await trader.new_order("ACME", BUY, "1", "1", cl_ord_id=1))[0].reason
+        assert (await trader.new_order("ACME", BUY, "1", "1", cl_ord_id=1))[0].reason == "ACCOUNT_FROZEN"
         assert (trader.session.streams, funder.session.streams) == (1, 1)

@@ -19,6 +19,7 @@ from matchengine.replication.backends.native import native_backend
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.host import host
+from matchengine.replication.host.applied_watch import AppliedWatch
 from matchengine.replication.host.host import membership_hint
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.messages import InstallSnapshot
@@ -258,7 +259,8 @@ def logged(caplog, *fields):
     return [tuple(record.args[field] for field in fields) for record in caplog.records]
 
 
-async def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog):
+async def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr(AppliedWatch, "leader_found", lambda *_: None)  # this node has no log to compare
     caplog.set_level("INFO")
     watched = node(tmp_path, Counter())
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 4, "", ""))
