@@ -35,7 +35,7 @@ class UnknownOutcomeError(MatchEngineError):
 
 
 class NotSentError(UnknownOutcomeError):
-    """The call timed out, or would have, before its command left the client.  That command has no effect.
+    """The command has no effect: it timed out inside the client, or the cluster is too busy to answer it in time.
 
     It derives from UnknownOutcomeError so that one handler catches every timeout.
     """

@@ -142,12 +142,12 @@ async def test_a_command_with_an_unknown_outcome_is_executed_once_when_it_is_rep
     commands = node._raft.group.commands
 
     def lose(command, done):
-        del commands.propose
+        del commands.propose_now
         if is_logged:
-            commands.propose(command, lambda _outcome: None)
+            commands.propose_now(command, lambda _outcome: None)
         done(Failure(UnknownOutcomeError("lost")))
 
-    commands.propose = lose
+    commands.propose_now = lose
     with pytest.raises(UnknownOutcomeError):
         await node.apply("a", request_id="x")
     assert await node.apply("a", request_id="x") == 1

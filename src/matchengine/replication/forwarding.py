@@ -16,6 +16,7 @@ from matchengine.replication.client.commands.session import TIMEOUT_S
 from matchengine.replication.client.commands.sessionless import SessionlessCall, error_of, execute_batch, until_answered
 from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow
 from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.client.pace import answer_by_s
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server.own_commands import OwnCommands
 from matchengine.util.link_timeout import transfer_s
@@ -40,19 +41,19 @@ class _Queue:
 class _ForwardedCall(SessionlessCall[pb.ForwardRequest]):
     """A command whose deadline moves with its ``queue``."""
 
-    __slots__ = ("_latest_s", "_queue")
+    __slots__ = ("_queue", "latest_s")
 
     def __init__(self, request: pb.ExecuteRequest, queue: _Queue) -> None:
         super().__init__(pb.ForwardRequest(request=request, caller=CALLER.get(), client=CLIENT.get()), TIMEOUT_S)
         self._queue = queue
         # A command with an id may repeat an earlier one.  If it waited until the id is forgotten, it would be executed
         # again.
-        self._latest_s = self.deadline_s + TIMEOUT_S if request.HasField("request_id") else inf
+        self.latest_s = self.deadline_s + TIMEOUT_S if request.HasField("request_id") else inf
 
     def left_s(self, now_s: float) -> float:
         """See :meth:`Call.left_s`."""
         postponed_s = max(self.deadline_s, self._queue.last_answer_s + TIMEOUT_S)
-        return min(postponed_s, self._latest_s) - now_s
+        return min(postponed_s, self.latest_s) - now_s
 
 
 class _Watchdog:
@@ -113,8 +114,9 @@ class Forwarder:
         queue = self._queues.get(owner)
         if queue is None:
             queue = self._queues[owner] = _Queue(self._new_batcher())
-        attempt = partial(self._attempt, request, queue)
-        answer = await until_answered(_ForwardedCall(request, queue), attempt, _no_answer, has_id=has_id)
+        call = _ForwardedCall(request, queue)
+        attempt = partial(self._attempt, request, queue, call.latest_s)
+        answer = await until_answered(call, attempt, _no_answer, has_id=has_id)
         queue.last_answer_s = asyncio.get_running_loop().time()
         return answer
 
@@ -131,17 +133,19 @@ class Forwarder:
         return Batcher(send, max_room=BATCH_ROOM, window=window, route=lambda: node.term)
 
     async def _attempt(
-        self, request: pb.ExecuteRequest, queue: _Queue, call: SessionlessCall[pb.ForwardRequest]
+        self, request: pb.ExecuteRequest, queue: _Queue, latest_s: float, call: SessionlessCall[pb.ForwardRequest]
     ) -> bytes:
         if not self._node.is_leader:
             self._require_leader()
             queue.batcher.add(call)
             return await call.future
         call.is_sent = True
+        left_s = answer_by_s(latest_s, TIMEOUT_S) - asyncio.get_running_loop().time()
+        by_s = self._node.group.commands.turns.answer_by_s(left_s)
         async with asyncio.timeout(None) as limit:
             watchdog = _Watchdog(call, limit)
             try:
-                return await self._commands.execute(request)
+                return await self._commands.execute(request, answer_by_s=by_s)
             finally:
                 watchdog.timer.cancel()
 

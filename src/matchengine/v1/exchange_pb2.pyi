@@ -581,7 +581,7 @@ class GatewaySessionsResponse(_message.Message):
     def __init__(self, sessions: _Optional[_Iterable[_Union[GatewaySession, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing", "full", "deadline", "sent_time", "requests", "call")
+    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing", "full", "deadline", "sent_time", "requests", "call", "left_s")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -599,6 +599,7 @@ class SubmitRequest(_message.Message):
     SENT_TIME_FIELD_NUMBER: _ClassVar[int]
     REQUESTS_FIELD_NUMBER: _ClassVar[int]
     CALL_FIELD_NUMBER: _ClassVar[int]
+    LEFT_S_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -616,7 +617,8 @@ class SubmitRequest(_message.Message):
     sent_time: int
     requests: RequestTable
     call: CarriedCall
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ..., full: _Optional[bool] = ..., deadline: _Optional[int] = ..., sent_time: _Optional[int] = ..., requests: _Optional[_Union[RequestTable, _Mapping]] = ..., call: _Optional[_Union[CarriedCall, _Mapping]] = ...) -> None: ...
+    left_s: float
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ..., full: _Optional[bool] = ..., deadline: _Optional[int] = ..., sent_time: _Optional[int] = ..., requests: _Optional[_Union[RequestTable, _Mapping]] = ..., call: _Optional[_Union[CarriedCall, _Mapping]] = ..., left_s: _Optional[float] = ...) -> None: ...
 
 class CarriedCall(_message.Message):
     __slots__ = ("method", "request")
@@ -681,7 +683,7 @@ class IdempotencyKey(_message.Message):
     def __init__(self, name: _Optional[bytes] = ..., made_time: _Optional[int] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports", "finds_second_keys", "call", "above_share")
+    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports", "finds_second_keys", "call", "above_share", "overloaded")
     class AboveShareEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -709,6 +711,7 @@ class SubmitResponse(_message.Message):
     FINDS_SECOND_KEYS_FIELD_NUMBER: _ClassVar[int]
     CALL_FIELD_NUMBER: _ClassVar[int]
     ABOVE_SHARE_FIELD_NUMBER: _ClassVar[int]
+    OVERLOADED_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     index: int
@@ -729,7 +732,8 @@ class SubmitResponse(_message.Message):
     finds_second_keys: bool
     call: CallResult
     above_share: _containers.ScalarMap[int, str]
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ..., finds_second_keys: _Optional[bool] = ..., call: _Optional[_Union[CallResult, _Mapping]] = ..., above_share: _Optional[_Mapping[int, str]] = ...) -> None: ...
+    overloaded: bool
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ..., finds_second_keys: _Optional[bool] = ..., call: _Optional[_Union[CallResult, _Mapping]] = ..., above_share: _Optional[_Mapping[int, str]] = ..., overloaded: _Optional[bool] = ...) -> None: ...
 
 class Report(_message.Message):
     __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount", "busted", "futures")

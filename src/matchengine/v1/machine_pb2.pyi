@@ -121,7 +121,7 @@ class SessionInfo(_message.Message):
     def __init__(self, number: _Optional[int] = ..., client_name: _Optional[str] = ..., idle_seconds: _Optional[float] = ..., answers: _Optional[int] = ..., answer_bytes: _Optional[int] = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "command", "slices", "position", "takes_bundles", "bundle", "takes_further", "further")
+    __slots__ = ("session_id", "sequence", "acknowledged", "command", "slices", "position", "takes_bundles", "bundle", "takes_further", "further", "left_s")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -132,6 +132,7 @@ class ApplyRequest(_message.Message):
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
     TAKES_FURTHER_FIELD_NUMBER: _ClassVar[int]
     FURTHER_FIELD_NUMBER: _ClassVar[int]
+    LEFT_S_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -142,7 +143,8 @@ class ApplyRequest(_message.Message):
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
     takes_further: bool
     further: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., command: _Optional[bytes] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    left_s: float
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., command: _Optional[bytes] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ..., left_s: _Optional[float] = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
     __slots__ = ("sequence", "status", "index", "place", "answer", "position", "more", "takes_bundles", "bundle", "takes_further", "further", "window", "execute_s", "commit_s")
@@ -177,16 +179,18 @@ class ApplyResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., answer: _Optional[bytes] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., takes_further: _Optional[bool] = ..., further: _Optional[_Iterable[bytes]] = ..., window: _Optional[int] = ..., execute_s: _Optional[float] = ..., commit_s: _Optional[float] = ...) -> None: ...
 
 class ExecuteRequest(_message.Message):
-    __slots__ = ("command", "request_id", "normal_form", "further")
+    __slots__ = ("command", "request_id", "normal_form", "further", "left_s")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     NORMAL_FORM_FIELD_NUMBER: _ClassVar[int]
     FURTHER_FIELD_NUMBER: _ClassVar[int]
+    LEFT_S_FIELD_NUMBER: _ClassVar[int]
     command: bytes
     request_id: str
     normal_form: bytes
     further: _containers.RepeatedCompositeFieldContainer[ExecuteRequest]
-    def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ..., further: _Optional[_Iterable[_Union[ExecuteRequest, _Mapping]]] = ...) -> None: ...
+    left_s: float
+    def __init__(self, command: _Optional[bytes] = ..., request_id: _Optional[str] = ..., normal_form: _Optional[bytes] = ..., further: _Optional[_Iterable[_Union[ExecuteRequest, _Mapping]]] = ..., left_s: _Optional[float] = ...) -> None: ...
 
 class ExecuteResponse(_message.Message):
     __slots__ = ("answer", "results", "window", "execute_s", "commit_s")
@@ -222,16 +226,18 @@ class ExecuteResult(_message.Message):
     def __init__(self, answer: _Optional[bytes] = ..., code: _Optional[int] = ..., details: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class ForwardRequest(_message.Message):
-    __slots__ = ("request", "caller", "client", "further")
+    __slots__ = ("request", "caller", "client", "further", "left_s")
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     FURTHER_FIELD_NUMBER: _ClassVar[int]
+    LEFT_S_FIELD_NUMBER: _ClassVar[int]
     request: ExecuteRequest
     caller: str
     client: str
     further: _containers.RepeatedCompositeFieldContainer[ForwardRequest]
-    def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ..., further: _Optional[_Iterable[_Union[ForwardRequest, _Mapping]]] = ...) -> None: ...
+    left_s: float
+    def __init__(self, request: _Optional[_Union[ExecuteRequest, _Mapping]] = ..., caller: _Optional[str] = ..., client: _Optional[str] = ..., further: _Optional[_Iterable[_Union[ForwardRequest, _Mapping]]] = ..., left_s: _Optional[float] = ...) -> None: ...
 
 class QueryRequest(_message.Message):
     __slots__ = ("query", "further")

@@ -73,7 +73,8 @@ async def test_a_command_that_may_have_been_executed_is_neither_doubled_nor_deni
 async def test_a_command_that_is_given_up_while_there_is_no_leader_is_not_sent():
     async def call_leader(make_request):
         impatient.cancel()
-        assert make_request() == pb.ExecuteRequest(command=b"b")
+        request = make_request()
+        assert (request.command, [*request.further]) == (b"b", [])
         return pb.ExecuteResponse(answer=b"did b")
 
     execute = executor(call_leader)

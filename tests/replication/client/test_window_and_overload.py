@@ -3,20 +3,23 @@
 import asyncio
 from collections import Counter
 from functools import partial
-from math import inf
+from itertools import count, cycle
 from types import SimpleNamespace
 
 import pytest
 
 from matchengine import Client, ExchangeClient
 from matchengine.errors import NotSentError, StoppedError, UnknownOutcomeError
-from matchengine.replication.client.batching import MAX_WAIT_S, Batcher, Call
+from matchengine.replication.client.batching import MAX_WAIT_S, Batcher, Call, earliest_answer_s
 from matchengine.replication.client.commands.session import TIMEOUT_S, SessionState
 from matchengine.replication.client.commands.sessionless import SessionlessCall
 from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow, room_for
+from matchengine.replication.client.pace import TooLateError
 from matchengine.replication.host.link_probes import LinkProbes
+from matchengine.replication.ingress.turns import LOG_WORK_S, Turns, Verdict, Waiting
 from matchengine.replication.sessions import SESSION_OK
 from matchengine.replication.sessions.costs import BACKLOG_S, MIN_WINDOW
+from matchengine.replication.sessions.work import WorkCost
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.venue.client.callers import MAX_BATCHED
@@ -158,22 +161,86 @@ async def test_calls_wait_for_a_fuller_batch_again_after_one_wait_has_run_out():
 # --- overload ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(
-    ("capacity", "options"),
-    [
-        (50, {}),
-        (5, {}),
-        (200, {"max_room": MAX_BATCHED, "window": None}),
-        (200, {"max_room": inf, "max_in_flight": 1, "window": None}),
-    ],
-    ids=["library", "very slow commands", "exchange", "gateway"],
-)
-async def test_overload_costs_only_the_excess(capacity, options):
-    batcher = Node(1 / capacity).batcher(**options)
-    outcomes = await outcomes_of(await offer(partial(begin, batcher), 3 * capacity, 30, step_s=0.01))
+class Leader(Node):
+    """Has the real turns before its log.  With ``is_whole``, it executes or refuses a batch as one command."""
+
+    ORDER_BYTES = 64
+
+    def __init__(self, execute_s, commit_s=0.0, *, is_whole=False):
+        super().__init__(execute_s, commit_s)
+        self._is_whole = is_whole
+        self._cost = WorkCost(self.loop.time, lambda: commit_s, is_by_size=True)
+        self._cost.add(0, self.loop.time() - execute_s)
+        self._turns = Turns(self._cost, self.loop.time)
+        self._sequences = count(1)
+
+    def client(self):
+        options = {"max_room": MAX_BATCHED} if self._is_whole else {"max_room": BATCH_ROOM, "window": self.window}
+        return Batcher(partial(self._send_of, object()), **options)
+
+    async def _send_of(self, client, calls):
+        parts = [calls] if self._is_whole else [[call] for call in calls]
+        by_s = earliest_answer_s(calls)
+        verdicts = []
+        for part in parts:
+            verdicts.append(self.loop.create_future())
+            decide = partial(self._log, len(part), verdicts[-1])
+            self._turns.join(Waiting(client, next(self._sequences), self._size_of(len(part)), by_s, decide))
+        for call in calls:
+            call.is_sent = True
+        for part, verdict in zip(parts, await asyncio.gather(*verdicts), strict=True):
+            for call in part:
+                if verdict is Verdict.GO:
+                    call.succeed(None)
+                else:
+                    call.is_sent = False
+                    call.fail(TooLateError())
+        self.window.learn(self._response)
+        return ()
+
+    def _size_of(self, units):
+        return (units - 1) * self.ORDER_BYTES
+
+    def _log(self, units, decided, verdict):
+        units *= verdict is Verdict.GO
+        self._turns.units_ahead += units
+        self.loop.call_later(self.answer_s(units), self._end, units, decided, verdict)
+
+    def _end(self, units, decided, verdict):
+        if units:
+            self._cost.add(self._size_of(units), self.loop.time() - units * self._execute_s)
+        self._turns.units_ahead -= units
+        decided.set_result(verdict)
+        self._turns.advance()
+
+
+@pytest.mark.parametrize(("clients", "commit_s"), [(1, 0), (12, 0.08), (200, 0)])
+@pytest.mark.parametrize(("capacity", "is_whole"), [(50, False), (5, False), (200, True), (20, True)])
+async def test_overload_costs_only_the_excess(capacity, is_whole, clients, commit_s):
+    leader = Leader(1 / capacity, commit_s, is_whole=is_whole)
+    batchers = cycle([leader.client() for _ in range(clients)])
+    outcomes = await outcomes_of(await offer(lambda: begin(next(batchers)), 3 * capacity, 30, step_s=0.04))
     assert outcomes["answered"] > 0.9 * 36 * capacity
-    assert outcomes["unknown"] < 0.05 * outcomes["answered"]
-    assert await outcomes_of([begin(batcher) for _ in range(capacity)]) == {"answered": capacity}
+    assert outcomes["unknown"] < 0.01 * outcomes.total()
+    assert await outcomes_of([begin(next(batchers)) for _ in range(capacity)]) == {"answered": capacity}
+
+
+@pytest.mark.parametrize("clients", [1, 12, 200])
+@pytest.mark.parametrize(("capacity", "is_whole"), [(50, False), (10, False), (400, True)])
+async def test_a_burst_that_fits_its_timeout_loses_nothing(capacity, is_whole, clients):
+    leader = Leader(1 / capacity, is_whole=is_whole)
+    batchers = cycle([leader.client() for _ in range(clients)])
+    calls = [begin(next(batchers)) for _ in range(round(0.8 * TIMEOUT_S * capacity))]
+    assert await outcomes_of(calls) == {"answered": len(calls)}
+
+
+async def test_a_client_with_one_command_does_not_wait_behind_the_floods_of_others():
+    leader = Leader(0.02)
+    floods = [begin(batcher) for batcher in (leader.client(), leader.client()) for _ in range(200)]
+    await leader.loop.passes(0.02)
+    await outcomes_of([begin(leader.client())])
+    assert leader.loop.time() < 2 * LOG_WORK_S
+    assert await outcomes_of(floods) == {"answered": 400}
 
 
 @pytest.mark.parametrize("stalls", [["election"], ["pause"], ["election", "election"], ["pause", "election"]])

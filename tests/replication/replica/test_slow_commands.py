@@ -21,6 +21,7 @@ from matchengine.replication.sessions import (
     raise_levels_envelope,
 )
 from matchengine.replication.sessions.costs import MIN_WINDOW, CommandCosts
+from matchengine.replication.sessions.work import WorkCost
 from matchengine.testing.memory_stores import MemorySnapshots
 from matchengine.util.answers import whole
 from matchengine.v1.machine_pb2 import ApplyRequest
@@ -53,6 +54,7 @@ class Owner:
         self._sequences = dict.fromkeys((SESSION, OTHER), 0)
         self._index = 0
         timer = StepTimer(self.now_s, lambda *pause: self.pauses.append(pause)) if is_timed else StepTimer()
+        self.machine.work = WorkCost(self.now_s)
         self.machine.time_commands(timer, CommandCosts(self.now_s))
         self.applier = Applier(
             self.machine,

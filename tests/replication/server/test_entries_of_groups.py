@@ -23,8 +23,8 @@ def arrival(node, count):
     """An event that is set when the node has got so many commands."""
     arrived, propose, futures = asyncio.Event(), node.propose_command, []
 
-    def noted(command):
-        futures.append(propose(command))
+    def noted(*arguments):
+        futures.append(propose(*arguments))
         if len(futures) == count:
             arrived.set()
         return futures[-1]

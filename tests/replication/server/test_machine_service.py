@@ -302,7 +302,7 @@ async def test_a_client_that_cancels_leaves_the_others_unharmed(node, serving, m
         session, other = await opened(channel), await opened(channel)
         node.engine.hold = True
         futures, propose = [], node.propose_command
-        monkeypatch.setattr(node, "propose_command", lambda each: futures.append(propose(each)) or futures[-1])
+        monkeypatch.setattr(node, "propose_command", lambda *each: futures.append(propose(*each)) or futures[-1])
         call = MachineStub(channel).ApplyStream(iter([apply(session, n) for n in range(1, 6)]))
         await node.engine.wait_held(5)
         call.cancel()

@@ -95,6 +95,7 @@ class ServerEnd:
         self._requests = deque()
         self._arrived = SimulatedSignal()
         services.node.machine = process.sessions
+        services.node.group = services.node
         commands = AppliedCommands(services.node, accept_any)
         self._stream = RequestStream(commands, self, None, SimulatedSignal, RequestMemory(), memory_for)
         self._reader = process.coroutines.start(self._stream.read(), caller)

@@ -75,8 +75,8 @@ class SimulatedNode:
     def propose_envelope(self, envelope):
         return self._future_of(self._services.node.propose_envelope(envelope))
 
-    def propose_command(self, command):
-        return self._future_of(self._services.node.propose_command(command))
+    def propose_command(self, command, *answer_by_s):
+        return self._future_of(self._services.node.propose_command(command, *answer_by_s))
 
     def read_index(self):
         return self._future_of(self._services.node.read_index())

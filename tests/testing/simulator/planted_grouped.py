@@ -3,9 +3,11 @@
 from planting import F, Planted, around, edited, like, nothing, replaced, steady
 from plants import execute_again_at_once
 
+from matchengine.replication.contracts.backend import Failure, Outcome
 from matchengine.replication.ingress.group_commit import GroupCommit
 from matchengine.replication.ingress.grouped_commands import GroupedCommands, GroupLimits
-from matchengine.replication.sessions import SessionLimits
+from matchengine.replication.ingress.turns import Verdict
+from matchengine.replication.sessions import SessionLimits, SessionStatus, encode_answer
 from matchengine.replication.sessions.grouped import GroupedExecution
 from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
@@ -14,6 +16,19 @@ from matchengine.testing.simulator.timeline import MS
 grouping = like(steady, group_limits=GroupLimits(), burst=40)
 slow = like(grouping, disk_latency=(20 * MS, 250 * MS))
 compressing = like(grouping, group_limits=GroupLimits(large_bytes=200))
+
+
+def always_tell_late(original, commands, command, done, verdict):
+    """An earlier leader may have executed the command, which only the session table knows."""
+    if verdict is not Verdict.TOO_LATE:
+        original(commands, command, done, verdict)
+        return
+
+    def tell_late(outcome):
+        done(outcome if isinstance(outcome, Failure) else Outcome(0, encode_answer(SessionStatus.LATE)))
+
+    original(commands, command, tell_late, verdict)
+
 
 GROUPED = (
     # --- the entry ---
@@ -48,12 +63,16 @@ GROUPED = (
                 "self._unanswered -= len(sent)\n    self._waiting, self._callbacks = [], []"}),
             (F.SUCCESSION, F.TRANSFER), habits=grouping, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
-            edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
+            edited(GroupedCommands._pack, {"if any(": "if not any("}), (F.SUCCESSION,),
             habits=like(grouping, group_limits=GroupLimits(large_bytes=200))),
     Planted("commands wait for the entry in flight, however long it takes", "", "short waits",
             replaced(GroupCommit, "_limit_wait", nothing), (), habits=slow),
     Planted("the timer of the group commit is set only once", "", "short waits",
             edited(GroupCommit.begin, {"self._timer = None": "pass"}), (), habits=slow),
+    # --- overload ---
+    Planted("a retry is refused although its first attempt was executed", "", "refused commands",
+            around(GroupedCommands, "_decide", always_tell_late), (F.SUCCESSION,),
+            habits=like(grouping, is_overloaded=True)),
     # --- compressed commands ---
     Planted("compressed commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._compressed, {

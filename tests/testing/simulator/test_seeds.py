@@ -34,6 +34,14 @@ def test_every_rule_holds(seed: int, nodes: int) -> None:
 
 
 @pytest.mark.ci
+def test_every_rule_holds_while_leaders_refuse_commands(monkeypatch):
+    with_habits(like(is_overloaded=True, burst=40, order_entry=0.0))(monkeypatch)
+    result = run(Plan(seed=0, steps=8000, nodes=3))
+    assert result.failure is None
+    assert result.counts["refused for overload"]
+
+
+@pytest.mark.ci
 def test_the_rule_of_money_follows_a_relisting_to_another_fee_account(monkeypatch):
     with_habits(like(plain, with_cashier))(monkeypatch)
     monkeypatch.setattr(back_office, "_RECENT", 10_000)  # so that trades from before a relisting are busted

@@ -9,7 +9,7 @@ import pytest
 
 import memory_backend
 from gateway_orders import new_key, session_of
-from matchengine import DeadlineError, SessionExpiredError, StoppedError
+from matchengine import DeadlineError, NotSentError, SessionExpiredError, StoppedError
 from matchengine.exchange.client_ids import number_of
 from matchengine.replication.host import clock_watch
 from matchengine.replication.raft.types import Entry
@@ -25,6 +25,7 @@ from matchengine.venue.client.lost_outcomes import OutcomeLostError
 from matchengine.venue.client.windows import LeaderClock, Window
 from matchengine.venue.server import exchange_services, order_entry
 from matchengine.venue.typed_commands import pack_commands
+from overloaded import overloaded
 
 SECOND = 10**9
 #: Longer than any test takes.  The tests let time pass by setting clocks.
@@ -145,6 +146,28 @@ async def test_an_order_that_reaches_the_log_after_its_window_is_refused_and_the
         assert not (await reader.order(cl_ord_id=1)).found
         stamps.ahead_s = 0
         assert (await buy(client))[0].order_id == 1
+
+
+@pytest.mark.parametrize(
+    ("recv_window_s", "has_ids"), [("timeout", False), ("timeout", True), (WINDOW_S, False), (None, True)]
+)
+async def test_a_busy_leader_refuses_orders_for_certain_and_never_a_cancel(
+    venue, exchange_node, recv_window_s, has_ids
+):
+    def send(commands, name):
+        return client.send(commands, request_id=name if has_ids else None)
+
+    async with venue() as address, ExchangeClient(address, recv_window_s=recv_window_s) as client:
+        await send(bid("a"), "first")
+        with overloaded(exchange_node):
+            refused, (cancelled,) = await asyncio.gather(
+                send(bid("b"), "b"), send(cancel("a"), "c"), return_exceptions=True
+            )
+            with pytest.raises(NotSentError, match="too busy"):
+                await client.apply(bid("c"))
+        assert type(refused) is NotSentError
+        assert cancelled.exec_type == "4"
+        assert (await send(bid("b"), "b"))[0].order_id == 2
 
 
 async def test_without_a_window_an_order_is_executed_however_late(venue, stamps):

@@ -13,7 +13,7 @@ from math import inf
 from typing import Any, Final, NamedTuple
 
 from matchengine.errors import MatchEngineError, StoppedError
-from matchengine.replication.client.pace import Pace, TooLateError
+from matchengine.replication.client.pace import Pace, TooLateError, answer_by_s
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 from matchengine.util.work_in_flight import wait_until_done
 
@@ -60,6 +60,12 @@ class Call[T]:
         """Raise ``error`` in the caller, unless it has given up."""
         if not self.future.done():
             self.future.set_exception(error)
+
+
+def earliest_answer_s(calls: Sequence[Call[Any]]) -> float:
+    """When the leader has to answer calls that travel together."""
+    deadline_s = min([call.deadline_s for call in calls])
+    return answer_by_s(deadline_s, calls[0].timeout_s)
 
 
 def fail_all(calls: Iterable[Call[Any]], error: Exception) -> None:
@@ -191,9 +197,7 @@ class Batcher[C: Call[Any]]:
             return False
         # The rest of the window is for calls that travel.  If they left at once, they would queue at the node together.
         is_beyond_backlog = calls > window.backlog_calls or full_batches > FULL_BATCHES
-        if is_beyond_backlog and not self._has_waited:
-            return False
-        return room <= self._pace.max_load(self._waiting[0].timeout_s)
+        return self._has_waited or not is_beyond_backlog
 
     def _begin_wait(self) -> None:
         if self._wait_timer is None and len(self._in_flight) < self._max_in_flight:
@@ -228,7 +232,7 @@ class Batcher[C: Call[Any]]:
         waiting = self._waiting
         timeout_s = waiting[0].timeout_s
         needed_s = self._pace.needed_s(timeout_s, waiting[-1].left_s(now_s))
-        max_room = min(self._max_room, self._pace.max_load(timeout_s))
+        max_room = self._max_room
         max_bytes = MAX_UNARY_BYTES - self._unary_bytes_in_flight
         min_bytes = int(MAX_UNARY_BYTES / self._window.max_unary_calls)
         max_calls = self._window.backlog_calls
@@ -257,7 +261,7 @@ class Batcher[C: Call[Any]]:
         self._calls_in_flight += len(batch.calls)
         self._room_in_flight += batch.room
         self._unary_bytes_in_flight += batch.unary_bytes
-        self._pace.began(batch, now_s, self._room_in_flight)
+        self._pace.began(batch, now_s)
         # While the node works on this batch, another one would only wait there.
         self._due_s = now_s + max(MAX_WAIT_S, len(batch.calls) * self._window.call_s)
         self._end_wait()

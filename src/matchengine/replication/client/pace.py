@@ -1,8 +1,8 @@
 """Measures how long a client's calls take, so that an overloaded client sends only those that can still be answered.
 
 Rules of this file.  One call is timed at a time, so a stall gives one slow measurement, however many calls it has held
-up.  A call is refused only after two slow measurements in a row, and never because of an earlier leader.  There is no
-IO and no clock.
+up.  After one slow measurement, only calls that are about to time out are refused, and none because of an earlier
+leader.  There is no IO and no clock.
 """
 
 from collections.abc import Callable
@@ -13,14 +13,17 @@ from typing import Final
 #: if that is less.
 _MARGIN_FACTOR: Final = 3
 _MARGIN_SHARE: Final = 0.1
-#: The calls in flight cannot be taken back, so they may wait for each other for only this share of their timeout.
-_BACKLOG_SHARE: Final = 0.1
-#: A wait below this share of the timeout may be noise, and says nothing about a larger load.
-_NOISE_SHARE: Final = 0.025
+#: A call with less than this share of its timeout left would not even hear of a busy leader's refusal.
+_LAST_SHARE: Final = 0.075
 
 
 class TooLateError(TimeoutError):
-    """A call was not sent, because its answer would have come after its timeout."""
+    """A call was not sent, or the leader has refused it, because its answer would have come after its timeout."""
+
+
+def answer_by_s(deadline_s: float, timeout_s: float) -> float:
+    """When the leader has to answer a call, so that the answer reaches its caller before the deadline."""
+    return deadline_s - _MARGIN_SHARE * timeout_s if timeout_s < inf else inf
 
 
 def timeout_text(timeout: TimeoutError, timeout_s: float) -> str:
@@ -42,22 +45,16 @@ class Pace:
         """Drop all measurements.  Call this when the client is idle, because its next calls may be quite different."""
         self._timed: object = None
         self._began_s = 0.0
-        self._timed_load = 0.0
-        #: The time of a call that waits for no others, and the load at which it was measured.
-        self._fastest_s = inf
-        self._fastest_load = 0.0
         self._earlier_s = 0.0
         self._last_s = 0.0
-        self._last_load = 0.0
 
-    def began(self, call: object, now_s: float, load: float) -> bool:
-        """Note that ``call`` is sent, and return whether it is timed.  ``load`` is all that is in flight with it."""
+    def began(self, call: object, now_s: float) -> bool:
+        """Note that ``call`` is sent, and return whether it is timed."""
         if self._timed is not None:
             return False
         self._forget_earlier_leader()
         self._timed = call
         self._began_s = now_s
-        self._timed_load = load
         return True
 
     def ended(self, call: object, now_s: float) -> None:
@@ -67,30 +64,18 @@ class Pace:
         self._timed = None
         self._earlier_s = self._last_s
         self._last_s = now_s - self._began_s
-        self._last_load = self._timed_load
-        # If even the same load takes longer now, the way has become longer, and a still smaller load would not help.
-        if self._last_s < self._fastest_s or self._last_load <= self._fastest_load:
-            self._fastest_s = self._last_s
-            self._fastest_load = self._last_load
 
     def needed_s(self, timeout_s: float, newest_left_s: float) -> float:
         """How much of its timeout a call must have left to be worth sending.
 
-        It is 0 if even the newest waiting call has less left.  A refusal would then make room for nobody, and the calls
-        may be quicker than the measured ones.
+        It is little if even the newest waiting call has less left.  A refusal would then make room for nobody, and the
+        calls may be quicker than the measured ones.
         """
         self._forget_earlier_leader()
         took_s = min(self._earlier_s, self._last_s)
         needed_s = took_s + min(_MARGIN_FACTOR * took_s, _MARGIN_SHARE * timeout_s)
-        return needed_s if needed_s <= newest_left_s else 0.0
-
-    def max_load(self, timeout_s: float) -> float:
-        """The largest load in flight that leaves calls with this timeout enough time."""
-        self._forget_earlier_leader()
-        waited_s = self._last_s - self._fastest_s
-        if waited_s <= _NOISE_SHARE * timeout_s:
-            return inf
-        return self._last_load * _BACKLOG_SHARE * timeout_s / waited_s
+        least_s = min(self._last_s, _LAST_SHARE * timeout_s)
+        return max(needed_s, least_s) if needed_s <= newest_left_s else least_s
 
     def _forget_earlier_leader(self) -> None:
         route = self._route()

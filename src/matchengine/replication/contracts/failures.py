@@ -23,6 +23,7 @@ class FailureReason(StrEnum):
     NO_QUORUM = "no-quorum"
     UNKNOWN_OUTCOME = "unknown-outcome"
     BUSY = "busy"
+    OVERLOAD = "overload"
     REFUSED = "refused"
     REJECTED = "rejected"
     STOPPED = "stopped"

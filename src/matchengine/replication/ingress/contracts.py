@@ -1,6 +1,7 @@
 """What the ingress needs from the node behind it, from a stream's transport, and from the event loop."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
+from math import inf
 from typing import Any, Protocol
 
 from matchengine.replication.contracts.backend import Outcome
@@ -116,8 +117,8 @@ class IngressNode(Protocol):
         """Replicate one entry for the session table."""
         ...
 
-    def propose_command(self, command: SessionCommand) -> PendingOutcome:
-        """Replicate one command of a session, perhaps in one entry with others; commands keep their order."""
+    def propose_command(self, command: SessionCommand, answer_by_s: float = inf) -> PendingOutcome:
+        """Replicate one command of a session, in its order; see :meth:`GroupedCommands.propose`."""
         ...
 
     def read_index(self) -> Awaitable[Index]:

@@ -1,6 +1,10 @@
 """The errors with which a node refuses a request, in addition to the backend's errors."""
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import MatchEngineError, NotSentError
+
+
+class OverloadError(NotSentError):
+    """The leader has refused a command that it could not have answered in time."""
 
 
 class InvalidArgumentError(MatchEngineError):

@@ -10,6 +10,7 @@ callers, the session does not exist.
 """
 
 from collections.abc import Callable, Generator, Sequence
+from math import inf
 from typing import Final, Protocol
 
 from msgspec.structs import replace
@@ -63,10 +64,11 @@ class SessionRequests:
         deadline_ns: int = 0,
         *,
         table: RequestTable | None = None,
+        answer_by_s: float = inf,
     ) -> PendingOutcome:
         """Propose one command of a session; the outcome may be a refusal that never reached the log.
 
-        A ``table`` replaces ``key`` and ``deadline_ns``.
+        A ``table`` replaces ``key`` and ``deadline_ns``.  For ``answer_by_s`` see :meth:`GroupedCommands.propose`.
         """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
@@ -86,16 +88,18 @@ class SessionRequests:
             numbered = with_key(numbered, key._replace(name=name))
         if deadline_ns:
             numbered = with_deadline(numbered, deadline_ns)
-        return self._node.propose_command(numbered)
+        return self._node.propose_command(numbered, answer_by_s)
 
-    async def propose_batch(self, request: NumberedRequest, commands: Sequence[bytes]) -> list[PendingOutcome]:
+    async def propose_batch(
+        self, request: NumberedRequest, commands: Sequence[bytes], answer_by_s: float = inf
+    ) -> list[PendingOutcome]:
         """Propose commands with consecutive sequences.  If the first is refused without an entry, so are all."""
-        first = await self.propose(request, commands[0])
+        first = await self.propose(request, commands[0], answer_by_s=answer_by_s)
         if isinstance(first, _Refused):
             return [first] * len(commands)
         session_id, acknowledged = request.session_id, request.acknowledged
         further = [
-            self._node.propose_command(SessionCommand(session_id, sequence, acknowledged, command))
+            self._node.propose_command(SessionCommand(session_id, sequence, acknowledged, command), answer_by_s)
             for sequence, command in enumerate(commands[1:], request.sequence + 1)
         ]
         return [first, *further]

@@ -1,6 +1,7 @@
 """Checks of a request before anything is proposed: it parses, its fields are valid, and the feature level has it."""
 
-from typing import Any, NoReturn
+from math import inf
+from typing import Any, Literal, NoReturn, Protocol
 
 import grpc
 
@@ -17,6 +18,21 @@ def require_positive(field: str, value: int) -> None:
     """Session ids and sequences count from 1; a client that forgot the field sends 0."""
     if value < 1:
         raise InvalidArgumentError(f"{field}: {value} is not above 0")
+
+
+class TimedRequest(Protocol):
+    """A request with the optional field ``left_s``."""
+
+    left_s: float
+
+    def HasField(self, field_name: Literal["left_s"], /) -> bool:
+        """Whether the client has set the field."""
+        ...
+
+
+def left_s_of(request: TimedRequest) -> float:
+    """The time within which a request needs its answer."""
+    return request.left_s if request.HasField("left_s") else inf
 
 
 def require_at_most(field: str, value: int, limit: int, unit: str, advice: str = "") -> None:

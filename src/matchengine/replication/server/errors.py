@@ -29,6 +29,7 @@ from matchengine.replication.ingress.request_errors import (
     InvalidArgumentError,
     NotFoundError,
     OtherClusterError,
+    OverloadError,
     TooLargeError,
     UnsupportedError,
 )
@@ -55,6 +56,7 @@ _CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason
     (UnsupportedError, grpc.StatusCode.UNIMPLEMENTED, FailureReason.UNSUPPORTED),
     (TooLargeError, grpc.StatusCode.OUT_OF_RANGE, FailureReason.TOO_LARGE),
     (OtherClusterError, grpc.StatusCode.UNAVAILABLE, FailureReason.WRONG_CLUSTER),
+    (OverloadError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.OVERLOAD),
     (UnknownOutcomeError, grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME),
     (BusyError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.BUSY),
     (RefusedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),

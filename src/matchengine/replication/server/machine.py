@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
 import grpc
@@ -17,7 +18,7 @@ from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.watches import Update, Watches
 from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.server.applied_commands import AppliedCommands, commands_in, memory_for, require_single
-from matchengine.replication.server.checks import require_at_most
+from matchengine.replication.server.checks import TimedRequest, left_s_of, require_at_most
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.execute_batches import execute_all
 from matchengine.replication.server.own_commands import OwnCommands
@@ -89,12 +90,16 @@ class MachineService(MachineServicer):
     async def Execute(self, request: machine_pb2.ExecuteRequest) -> machine_pb2.ExecuteResponse:
         """Execute each of a client's commands once for its request id."""
         identity = CALLER.get()
-        response = await execute_all(request, self._execute_with_id, self._node.admission.calls)
+        execute = partial(self._execute_with_id, self._answer_by_s(request))
+        response = await execute_all(request, execute, self._node.admission.calls)
         cost = self.own_commands.cost_of(identity)
         execute_s = cost.execute_s + _REQUEST_ID_S
         return _with_cost(response, CommandCost(execute_s, cost.commit_s, window_for(execute_s, cost.commit_s)))
 
-    async def _execute_with_id(self, request: machine_pb2.ExecuteRequest) -> bytes:
+    def _answer_by_s(self, request: TimedRequest) -> float:
+        return self._node.group.commands.turns.answer_by_s(left_s_of(request))
+
+    async def _execute_with_id(self, answer_by_s: float, request: machine_pb2.ExecuteRequest) -> bytes:
         check_request_id(request.request_id)
         require_at_most("normal_form", len(request.normal_form), MAX_COMMAND_BYTES, "bytes")
         self._check(request.command)
@@ -102,19 +107,20 @@ class MachineService(MachineServicer):
         if not is_client(identity):
             CALLER.set("")  # a repetition may come from the client of another node, or from Node.apply
         # A machine may grant rights by the session's name, so a client must not get the session of the nodes.
-        return await self.own_commands.execute(request, identity)
+        return await self.own_commands.execute(request, identity, answer_by_s)
 
     @unary
     async def Forward(self, forwarded: machine_pb2.ForwardRequest) -> machine_pb2.ExecuteResponse:
         """Execute the commands of a follower's program as if their callers had called this node."""
-        response = await execute_all(forwarded, self._execute_forwarded, self._node.admission.calls)
+        execute = partial(self._execute_forwarded, self._answer_by_s(forwarded))
+        response = await execute_all(forwarded, execute, self._node.admission.calls)
         return _with_cost(response, self.own_commands.cost_of())
 
-    async def _execute_forwarded(self, forwarded: machine_pb2.ForwardRequest) -> bytes:
+    async def _execute_forwarded(self, answer_by_s: float, forwarded: machine_pb2.ForwardRequest) -> bytes:
         self._check(forwarded.request.command)
         CALLER.set(forwarded.caller)
         CLIENT.set(forwarded.client)
-        return await self.own_commands.execute(forwarded.request)
+        return await self.own_commands.execute(forwarded.request, answer_by_s=answer_by_s)
 
     @unary
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:

@@ -1,6 +1,7 @@
 """Commands and queries without a client's session: those of the nodes' own programs, and those with request ids."""
 
 from collections.abc import Callable
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, cast
 
 import msgspec
@@ -11,6 +12,7 @@ from matchengine.replication.machines.machine import MachineCodec
 from matchengine.replication.machines.ordering import sorted_json
 from matchengine.replication.server import own_reads
 from matchengine.replication.server.own_session import CLIENT_NAME, OwnSession
+from matchengine.replication.server.own_turns import OwnTurns
 from matchengine.replication.server.request_ids import RequestIds
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
@@ -34,7 +36,8 @@ class OwnCommands:
         self._machine = sessions_of(node)
         #: By name: one for the nodes' programs, and one for each identity that has sent request ids.
         self._sessions = {CLIENT_NAME: OwnSession(node)}
-        self._request_ids = RequestIds(node)
+        self._turns = OwnTurns(node)
+        self._request_ids = RequestIds(node, self._turns)
 
     @property
     def codec(self) -> MachineCodec[Any, Any]:
@@ -75,15 +78,19 @@ class OwnCommands:
             remedy = "copy the fields of a protobuf message into one of its commands, and a repeated field into a list"
             raise TypeError(f"command: {self.codec.name} cannot take it: {error}; {remedy}") from None
 
-    async def execute(self, request: ExecuteRequest, client_name: str = CLIENT_NAME) -> bytes:
-        """The machine's answer to one command, in whose entry the machine finds ``client_name``."""
+    async def execute(self, request: ExecuteRequest, client_name: str = CLIENT_NAME, answer_by_s: float = inf) -> bytes:
+        """The machine's answer to one command, in whose entry the machine finds ``client_name``.
+
+        Raises OverloadError if the node is too busy to answer by ``answer_by_s``.
+        """
         payload = request.command
         self.check(payload)
         session = self._session_of(client_name)
         if request.HasField("request_id"):
             normal_form = request.normal_form or payload
-            answer = await self._request_ids.execute(session, request.request_id, payload, normal_form)
+            answer = await self._request_ids.execute(session, request.request_id, payload, normal_form, answer_by_s)
         else:
+            await self._turns.wait(len(payload), answer_by_s)
             await session.open()
             answer = await session.execute(payload)
         return whole(answer.payload)

@@ -85,7 +85,7 @@ class OwnSession:
         command = SessionCommand(self._id, self._sequence, self._sequence - 1, payload)
         outcome: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         done = partial(self._settle, self._id, settler(outcome))
-        self._node.group.commands.propose(command if key is None else with_key(command, key), done)
+        self._node.group.commands.propose_now(command if key is None else with_key(command, key), done)
         answer = decode_answer((await outcome).result)
         if answer.status is not SESSION_OK:
             raise BusyError(f"the node's session has refused the command ({answer.status.name}); try again")

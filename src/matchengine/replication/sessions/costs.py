@@ -58,11 +58,10 @@ class CommandCosts:
         self._recent: dict[int, float] = {}
         self._earlier: dict[int, float] = {}
 
-    def add(self, session: int, began_s: float) -> None:
-        """Record the cost of a command that began at ``began_s`` and has just finished."""
-        now_s = self.now_s()
-        cost_s = self._cost_s(session, now_s)
-        self._recent[session] = cost_s + (now_s - began_s - cost_s) * _WEIGHT
+    def add(self, session: int, took_s: float) -> None:
+        """Record the cost of a command that has just finished."""
+        cost_s = self._cost_s(session, self.now_s())
+        self._recent[session] = cost_s + (took_s - cost_s) * _WEIGHT
 
     def cost_of(self, session: int) -> CommandCost:
         """What the session's next commands are likely to cost."""

@@ -20,12 +20,19 @@ from matchengine.replication.sessions.request_table import TABLED, table_of
 #: The bit in ``acknowledged`` that marks a command with a deadline.  No real acknowledgement is this large.
 TIMED: Final = 1 << 62
 _DEADLINE: Final = Struct("<q")
+_LONG_AGO_NS: Final = -1
 
 
 def with_deadline(command: SessionCommand, deadline_ns: int) -> SessionCommand:
     """Encode the deadline into the command, as it is stored in the log."""
     payload = _DEADLINE.pack(deadline_ns) + command.payload
     return SessionCommand(command.session_id, command.sequence, command.acknowledged | TIMED, payload)
+
+
+def stand_in_for(command: SessionCommand) -> SessionCommand:
+    """An empty command that is always late.  It uses up the sequence, or gets the answer to an earlier attempt."""
+    acknowledged = command.acknowledged % TABLED  # without the flags
+    return with_deadline(SessionCommand(command.session_id, command.sequence, acknowledged, b""), _LONG_AGO_NS)
 
 
 def earliest_deadline(command: SessionCommand) -> int | None:

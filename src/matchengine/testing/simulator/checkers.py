@@ -42,6 +42,7 @@ _HOOKS: Final = (
     "executed",
     "restored",
     "acknowledged",
+    "turned_away",
     "read",
     "judged",
     "watched",
@@ -286,6 +287,11 @@ class Checkers:
         self.context.count("gathered", answer.place > 0)
         self._notify("acknowledged", client, ticket, sequence, answer)
         self._acknowledged = max(self._acknowledged, answer.value)
+
+    def turned_away(self, client: SimulatedClient, ticket: Ticket) -> None:
+        """A client is told that the leader was too busy for a command."""
+        self.context.count("refused for overload")
+        self._notify("turned_away", client, ticket)
 
     def read(self, client: SimulatedClient, read: BegunRead, index: Index, answer: object) -> None:
         """A client has the answer to a read, as of ``index``."""

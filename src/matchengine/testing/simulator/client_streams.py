@@ -106,6 +106,7 @@ class SimulatedCommandStream:
             request = SimulatedRequest(
                 queue.session_id, numbered.sequence, queue.acknowledged, numbered.command, numbered.position
             )
+            request.left_s = numbered.ticket.left_s
             connection.to_server(self._stream.request, request)
 
     def cancel(self) -> None:

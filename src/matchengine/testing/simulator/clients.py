@@ -6,6 +6,7 @@ moves, and reads at any node.  What it was told is handed to the checkers.
 
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from typing import ClassVar, Final, NamedTuple, Protocol
 
 import msgspec
@@ -42,16 +43,22 @@ _LONG_WINDOW: Final = 32
 #: The most reads in one message, and how many of them are reads of an account.
 _MAX_READS: Final = 5
 _OF_ACCOUNTS: Final = 0.6
+#: The remaining times of the workload's commands under overload.
+_LEFT_S: Final = (0.0, 0.005, 0.05, 1.0, inf)
 
 
 class Ticket:
-    """A command of a client, by its number; ``parts`` are the slices of its answer that are here."""
+    """A command of a client, by its number; ``parts`` are the slices of its answer that are here.
 
-    __slots__ = ("command", "number", "parts", "submitted_at")
+    Each attempt has ``left_s`` for its answer.
+    """
+
+    __slots__ = ("command", "left_s", "number", "parts", "submitted_at")
 
     def __init__(self, number: int, command: bytes, submitted_at: int) -> None:
         self.number = number
         self.command = command
+        self.left_s = inf
         self.parts = b""
         self.submitted_at = submitted_at
 
@@ -74,6 +81,10 @@ class ClientObserver(Protocol):
 
     def acknowledged(self, client: SimulatedClient, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
         """A client has the answer to a command."""
+        ...
+
+    def turned_away(self, client: SimulatedClient, ticket: Ticket) -> None:
+        """A client is told that the leader was too busy for a command."""
         ...
 
     def read(self, client: SimulatedClient, read: BegunRead, index: Index, answer: object) -> None:
@@ -166,6 +177,8 @@ class SimulatedClient:
         command = self._command()
         self._observer.issued(self, command)
         ticket = Ticket(self.submitted, command, self.context.timeline.now)
+        if self.context.is_overloaded and self.number <= self.context.client_count:
+            ticket.left_s = self._chance.choice(_LEFT_S)
         self._session.driver.add(ticket.command, ticket)
 
     def _command(self) -> bytes:
@@ -177,7 +190,10 @@ class SimulatedClient:
         """A command has its answer."""
         self.answered += 1
         self.used_at = max(self.used_at, ticket.submitted_at)
-        self._tell(ticket, sequence, answer)
+        if answer.status is SessionStatus.LATE and ticket.left_s < inf:
+            self._observer.turned_away(self, ticket)
+        else:
+            self._tell(ticket, sequence, answer)
 
     def _tell(self, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
         self._observer.acknowledged(self, ticket, sequence, answer)

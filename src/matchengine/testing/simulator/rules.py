@@ -54,6 +54,7 @@ from matchengine.testing.simulator.session_rules import (
     LivingSessions,
     OrderOfCommands,
     OwnAnswers,
+    RefusedCommands,
     ShortWaits,
 )
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
@@ -504,6 +505,7 @@ RULES: Final[tuple[type[Checker], ...]] = (
     OrderOfCommands,
     ShortWaits,
     OwnAnswers,
+    RefusedCommands,
     FollowedFeeds,
     GatewayRequests,
     GrantedAccounts,

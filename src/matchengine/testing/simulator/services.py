@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
@@ -22,6 +23,7 @@ from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import slices
 from matchengine.replication.ingress.timers import INTERVAL_S, Timers
+from matchengine.replication.ingress.turns import Turns
 from matchengine.replication.ingress.watches import Watches
 from matchengine.replication.machines.ordering import state_json
 from matchengine.replication.machines.timers import timers_of
@@ -32,6 +34,7 @@ from matchengine.replication.sessions import (
     SessionCommand,
     decode_answer,
 )
+from matchengine.replication.sessions.work import WorkCost
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
 from matchengine.testing.simulator.gateway_requests import GATEWAY_MESSAGE, unpack_message
@@ -47,6 +50,8 @@ type Reply = Callable[[object, Exception | None], None]
 #: What one slice of an answer holds, and when the next follows.
 _SLICE_BYTES: Final = 250
 _SLICE_US: Final = 5_000
+#: What an overloaded leader expects a command to take.
+_SLOW_COMMAND_S: Final = 0.04
 
 
 class SimulatedRequest(msgspec.Struct):
@@ -58,6 +63,7 @@ class SimulatedRequest(msgspec.Struct):
     command: bytes
     position: int = 0
     slices: bool = False
+    left_s: float = inf
 
     def ByteSize(self) -> int:  # noqa: N802 - protobuf's name
         """Length of the request."""
@@ -96,11 +102,13 @@ class _ObservedCommands(GroupedCommands):
     def __init__(self, process: SimulatedProcess) -> None:
         limits = process.context.group_limits
         scheduler = Scheduler(process.before_pump, process.later, process.now_s)
-        super().__init__(self._propose_entry, scheduler, limits)
+        work = WorkCost(process.now_s)
+        work.mean_s = _SLOW_COMMAND_S if process.context.is_overloaded else 0.0
+        super().__init__(self._propose_entry, scheduler, limits, process.sessions.checked, work=work)
         self._process = process
         self.in_flight = 0
 
-    def propose(self, command: SessionCommand, done: Done) -> None:
+    def _pack(self, command: SessionCommand, done: Done, units: int) -> None:
         process = self._process
 
         def on_outcome(outcome: Outcome | Failure) -> None:
@@ -108,9 +116,8 @@ class _ObservedCommands(GroupedCommands):
             done(outcome)
 
         self.in_flight += 1
-        command = process.sessions.checked(command)  # here, so that the observer expects what is logged
         process.observer.asked(process, command)
-        super().propose(command, on_outcome)
+        super()._pack(command, on_outcome, units)
         if self._group_commit.in_flight and self.has_waiting:
             process.context.traps.comes(Moment.COMMANDS_WAIT, process.id)
 
@@ -154,9 +161,9 @@ class _IngressNode:
         self._process.replica.propose(envelope, outcome.settle)
         return outcome
 
-    def propose_command(self, command: SessionCommand) -> PendingOutcome:
+    def propose_command(self, command: SessionCommand, answer_by_s: float = inf) -> PendingOutcome:
         outcome: SimulatedResult[Outcome] = SimulatedResult()
-        self.commands.propose(command, outcome.settle)
+        self.commands.propose(command, outcome.settle, answer_by_s)
         return outcome
 
     async def read_index(self) -> Index:
@@ -208,12 +215,14 @@ class _IngressNode:
 class _SimulatedCommands:
     """Commands of the workload; see :class:`matchengine.replication.ingress.contracts.Commands`."""
 
-    def __init__(self, requests: SessionRequests) -> None:
+    def __init__(self, requests: SessionRequests, turns: Turns) -> None:
         self._requests = requests
+        self._turns = turns
 
     async def propose(self, request: SimulatedRequest) -> PendingOutcome:
         if not request.command.startswith(GATEWAY_MESSAGE):
-            return await self._requests.propose(request, request.command)
+            answer_by_s = self._turns.answer_by_s(request.left_s)
+            return await self._requests.propose(request, request.command, answer_by_s=answer_by_s)
         sent = unpack_message(request.command)
         return await self._requests.propose(request, sent.batch, sent.key, sent.deadline_ns, table=sent.table)
 
@@ -240,7 +249,7 @@ class SimulatedServices:
         self.process = process
         self.node = _IngressNode(process, network)
         self._requests = SessionRequests(self.node, process.sessions)
-        self.commands = _SimulatedCommands(self._requests)
+        self.commands = _SimulatedCommands(self._requests, self.node.commands.turns)
         self.order_entry = SimulatedOrderEntry(process, self.node, self._requests)
         self._expiry = SessionExpiry(process.sessions, process.context.session_idle_us * 1000)
         self._expires_at = 0

@@ -8,7 +8,7 @@ from matchengine.replication.contracts.scheduler import MAX_WAIT_S
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
-from matchengine.testing.simulator.clients import SimulatedClient
+from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.gateway_requests import KEYED_SESSIONS
 from matchengine.testing.simulator.invariants import Seen
@@ -161,6 +161,29 @@ class OwnAnswers(Checker):
         ]
         if here != self._executed.pop(process, []):
             self.broken(f"{process.id} answers the commands of entry {entry.index} otherwise than it has executed them")
+
+
+class RefusedCommands(Checker):
+    """A command that was refused for overload is never executed, neither before the refusal nor after it."""
+
+    name = "refused commands"
+
+    def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
+        super().__init__(context, seen, oracle)
+        self._executed: set[bytes] = set()
+        self._refused: set[bytes] = set()
+
+    def turned_away(self, client: SimulatedClient, ticket: Ticket) -> None:
+        """See :class:`Checker`."""
+        if ticket.command in self._executed:
+            self.broken(f"{client.id} is told that its command {ticket.number} is refused, but it was executed")
+        self._refused.add(ticket.command)
+
+    def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
+        """See :class:`Checker`."""
+        if entry.data in self._refused:
+            self.broken(f"{process.id} executes a refused command at {entry.index}")
+        self._executed.add(entry.data)
 
 
 def idle_longer_than(process: SimulatedProcess, duration_us: int) -> list[int]:

@@ -13,6 +13,7 @@ from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.replication.client.batching import Call
+from matchengine.replication.client.pace import TooLateError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.windows import Window
 from matchengine.venue.typed_records import ReportRow
@@ -52,6 +53,11 @@ class Caller[R: (pb.Report, ReportRow)](Call[list[R]]):
         self.deadline_s = now_s + self.timeout_s
         if self.future.done():
             self.reports.clear()
+
+    def note_overload(self) -> None:
+        """Tell the caller that the leader was too busy for its commands, which have no effect."""
+        self.is_sent = False
+        self.fail(TooLateError())
 
     def complete(self) -> None:
         """Pass the reports on, unless the caller has given up."""

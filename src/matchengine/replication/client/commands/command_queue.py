@@ -127,6 +127,10 @@ class CommandQueue[C, T]:
         self._written += len(further)
         return further
 
+    def last_written(self, count: int) -> list[T]:
+        """The tickets of the ``count`` commands that were written last."""
+        return [numbered.ticket for numbered in islice(self._queue, self._written - count, self._written)]
+
     def stream_ended(self) -> None:
         """The stream has ended: all commands have to be written again."""
         self._written = 0

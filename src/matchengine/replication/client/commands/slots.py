@@ -37,7 +37,7 @@ class Slots:
         if ticket is not None:
             slot = object()  # not the ticket, which would then refer to itself
             clock = ticket.future.get_loop().time
-            if self._pace.began(slot, clock(), 1):
+            if self._pace.began(slot, clock()):
                 ticket.on_end += (lambda: self._pace.ended(slot, clock()),)
             ticket.on_end += (self._release,)
         return ticket

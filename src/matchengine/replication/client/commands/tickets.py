@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from math import inf
 from typing import Any, Protocol
 
 import grpc
@@ -53,13 +54,16 @@ class Ticket[A]:
     """Tracks one queued command for the caller that awaits its answer.
 
     ``heard`` is called with each response, until the caller gives up.  With ``keeps``, the responses are also joined
-    into one result.
+    into one result.  A leader that is too busy to answer by ``answer_by_s`` may refuse the command.
     """
 
-    __slots__ = ("_assembly", "_heard", "_keeps", "future", "on_end")
+    __slots__ = ("_assembly", "_heard", "_keeps", "answer_by_s", "future", "on_end")
 
-    def __init__(self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool) -> None:
+    def __init__(
+        self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool, answer_by_s: float = inf
+    ) -> None:
         self.future = future
+        self.answer_by_s = answer_by_s
         #: Called when the command leaves the queue, even if the caller has given up.
         self.on_end: tuple[Callable[[], object], ...] = ()
         self._heard = heard
@@ -86,5 +90,5 @@ class Ticket[A]:
             self._assembly = wire.assembly()
         if self._assembly is not None:
             self._assembly.add(response)
-        if is_last:
+        if is_last and not self.future.done():  # ``heard`` may have found a refusal
             self.future.set_result(wire.answer(response) if self._assembly is None else self._assembly.whole())
