@@ -93,7 +93,7 @@ async def _writes(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
     async def write(text: str, number: int, *, work_s: float = 0.0, has_id: bool = False) -> None:
         await client.apply(Assign(_key(number), text, work_s), request_id=str(number) if has_id else None)
 
-    async with _distant_machine(backend, processes=3) as (addresses, _), MachineClient(Texts, addresses) as client:
+    async with distant_machine(backend, processes=3) as (addresses, _), MachineClient(Texts, addresses) as client:
         medians = await _measure(plan, _WRITE, [partial(write, _VALUE)] * _IN_FLIGHT)
         for call, caller, rates in (
             ("a write that takes 0.4 ms", partial(write, _VALUE, work_s=_WORK_S), _WORK_RATES),
@@ -110,7 +110,7 @@ async def _forwarded_writes(plan: Plan, backend: ClusterEngine) -> dict[str, flo
     async def write(number: int) -> None:
         await follower.apply(Assign(_key(number), _LARGE_VALUE), forward=True)
 
-    async with _distant_machine(backend, processes=2) as (_, (arguments,)), distant_node(*arguments) as follower:
+    async with distant_machine(backend, processes=2) as (_, (arguments,)), distant_node(*arguments) as follower:
         medians = await _measure(_longer(plan), f"{_LARGE_WRITE}, forwarded", [write] * _IN_FLIGHT, _LARGE_RATES)
         if follower.is_leader:
             raise RuntimeError("the node that should forward has become the leader")
@@ -122,7 +122,7 @@ def _longer(plan: Plan) -> Plan:
 
 
 @asynccontextmanager
-async def _distant_machine(
+async def distant_machine(
     backend: ClusterEngine, processes: int
 ) -> AsyncIterator[tuple[list[str], list[tuple[str, ...]]]]:
     """Three new members behind links, of which the first ``processes`` run.
@@ -142,7 +142,7 @@ async def _distant_machine(
 
 
 async def _orders(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
-    async with _distant_exchange(backend) as cluster, ExchangeClient(cluster.addresses) as client:
+    async with distant_exchange(backend) as cluster, ExchangeClient(cluster.addresses) as client:
         await client.add_instrument(SYMBOL, "1", "1")
         venue = BotVenue(cluster, client, THIS)
         await venue.open_market()
@@ -162,7 +162,7 @@ async def _orders(plan: Plan, backend: ClusterEngine) -> dict[str, float]:
 
 
 @asynccontextmanager
-async def _distant_exchange(backend: ClusterEngine) -> AsyncIterator[LocalCluster]:
+async def distant_exchange(backend: ClusterEngine) -> AsyncIterator[LocalCluster]:
     """Three new nodes behind links.  The cluster's addresses are those of a client beside the leader."""
     targets = free_addresses(3)
     with quiet_directory() as directory:

@@ -1,7 +1,7 @@
-"""Callers that share one client, offer three times the capacity of its nodes, and repeat the calls that fail.
+"""Callers that share some clients, offer three times the capacity of the nodes, and repeat the calls that fail.
 
-    python overload_pass.py BURST_S ids|plain machine ADDRESSES
-    python overload_pass.py BURST_S ids|plain exchange ADDRESSES SYMBOL PRICES
+    python overload_pass.py BURST_S ids|plain CLIENTS machine ADDRESSES
+    python overload_pass.py BURST_S ids|plain CLIENTS exchange ADDRESSES SYMBOL PRICES
 
 It prints its figures as JSON.  Earlier releases run this file too, so it uses only names that they have.
 """
@@ -13,7 +13,7 @@ import sys
 import time
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from itertools import count
 
 from benchmarks.callers_pass import Assign, Texts, rate_of
@@ -48,7 +48,7 @@ _REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, NoLeaderError,
 #: Enough to keep the nodes busy, and few enough that no call comes near its timeout.
 _CAPACITY_CALLERS = 128
 _TICK_S = 0.005
-_WORK_S = 0.003
+_WORK_S = 0.02
 #: The worst window is searched in this many steps.
 _WINDOW_STEPS = 200
 
@@ -68,6 +68,8 @@ class Burst:
         self._calls: dict[asyncio.Task[None], float] = {}
         self._successes_s: list[float] = []
         self._unknown_calls: set[int] = set()
+        #: The calls whose first attempt has ended.
+        self._outcomes = 0
         #: The end of the burst, or of the last attempt after it that has failed or was slow.
         self._overload_s = burst_s
 
@@ -83,7 +85,7 @@ class Burst:
             "capacity, calls/s": capacity,
             "successes / capacity": mean_rate / capacity,
             "in the worst 5 s": worst_rate / capacity,
-            "unknown outcomes": len(self._unknown_calls),
+            "unknown outcomes, %": 100 * len(self._unknown_calls) / max(self._outcomes, 1),
         }
 
     def _attempt_of(self, number: int) -> Awaitable[None]:
@@ -126,6 +128,7 @@ class Burst:
             began_s = self._now_s()
             has_succeeded = await self._try(number)
             ended_s = self._now_s()
+            self._outcomes += not pause_time
             if not has_succeeded or ended_s - began_s > self._max_quick_s:
                 self._overload_s = max(self._overload_s, ended_s)
             if has_succeeded:
@@ -176,9 +179,15 @@ async def _slow_orders(addresses: str, symbol: str, prices: str) -> AsyncIterato
         yield order
 
 
-async def _run(burst_s: str, ids: str, kind: str, *arguments: str) -> None:
-    async with {"machine": _slow_writes, "exchange": _slow_orders}[kind](*arguments) as attempt:
-        print(json.dumps(await Burst(attempt, float(burst_s), has_ids=ids == "ids").figures()))
+async def _run(burst_s: str, ids: str, clients: str, kind: str, *arguments: str) -> None:
+    new_client = {"machine": _slow_writes, "exchange": _slow_orders}[kind]
+    async with AsyncExitStack() as stack:
+        attempts = [await stack.enter_async_context(new_client(*arguments)) for _ in range(int(clients))]
+
+        def attempt(number: int, request_id: str | None) -> Awaitable[None]:
+            return attempts[number % len(attempts)](number, request_id)
+
+        print(json.dumps(await Burst(attempt, float(burst_s), has_ids=ids == "ids").figures()), flush=True)
 
 
 if __name__ == "__main__":
