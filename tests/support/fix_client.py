@@ -145,7 +145,7 @@ class FixClient:
                 self._unread += data
             number = int(message.get(34))
             if message.type == "2":
-                self._repeat(int(message.get(7)))
+                self._repeat(int(message.get(7)), int(message.get(16)))
             if number > self.next_in and self._asked != self.next_in:
                 self._asked = self.next_in
                 self.send("2", (7, self.next_in), (16, 0))
@@ -161,10 +161,10 @@ class FixClient:
                 return message
             assert number > self.next_in or message.get(43) == "Y", f"{number} is here again"
 
-    def _repeat(self, first):
+    def _repeat(self, first, last):
         """Send again what the other side has missed, with a gap fill for each message of the session layer."""
         now = format_time(time.time_ns())
-        for number in range(first, self.next_out):
+        for number in range(first, last + 1 if last else self.next_out):
             kind, sent_at, fields = self.sent[number]
             header = [*self.header, (34, number), (43, "Y"), (52, now), (122, sent_at)]
             if kind in set("012345A"):

@@ -56,7 +56,7 @@ async def answers(here, tags=(150, 39, 11, 379)):
 async def log_on_and_resend(here):
     resent = []
     repeat = here.alice._repeat
-    here.alice._repeat = lambda first: resent.append(repeat(first))
+    here.alice._repeat = lambda first, last: resent.append(repeat(first, last))
     await here.log_on()
     while not resent:
         assert await asyncio.to_thread(here.alice.next)

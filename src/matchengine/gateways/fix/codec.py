@@ -60,6 +60,8 @@ class Message(msgspec.Struct, eq=False, gc=False):
     is_correct: bool = False
     numbering: int = 0
     is_known: bool = False
+    #: Whether a copy of this cancel was executed ahead of a gap, while it waited for its turn.
+    has_overtaken: bool = False
     #: When its sender first sent it, in nanoseconds since the epoch by the clock of this side.
     first_sent: int = 0
     #: The same moment by the monotonic clock, which cannot be set back while the message waits.

@@ -6,12 +6,13 @@ two sides disagree about the numbers, and the connection ends.  Messages of the 
 all others are replaced by a gap fill.  A ResendRequest and a Logout are answered whatever their number is, because each
 side may have to ask for something before it can deliver what the other has asked for.  A session that another process
 has begun also asks for messages that were processed there, because their answers may be lost.  No change of the numbers
-lets a message pass in silence: one that cannot be executed safely is answered without that.  A gap that the other
-side does not fill ends the connection, because every later cancel would wait behind it.
+lets a message pass in silence: one that cannot be executed safely is answered without that.  A gap that the other side
+does not fill ends the connection, because every later cancel would wait behind it.  Only a cancel overtakes, and only a
+long gap.  It keeps its turn as well, because the gap may hold an order that it has to end.
 """
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -30,6 +31,7 @@ from matchengine.gateways.fix.dictionary import (
 )
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import REQUEST_IDS
+from matchengine.gateways.fix.resend_parts import ResendParts
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 
@@ -75,6 +77,8 @@ _MAX_IN_ROW: Final = 100
 _MAX_KEPT_BYTES: Final = 4 * 2**20
 #: Messages that may wait for those before them; further ones are dropped, because they will be sent again.
 _MAX_EARLY: Final = 1_000
+#: The numbering of a message that overtakes: no stored number counts it.
+_OUT_OF_TURN: Final = -1
 #: Bytes that may wait to be taken; a side that causes more of them at a time than this asks for too much.
 _MAX_OUTPUT: Final = 16 * 2**20
 
@@ -170,6 +174,7 @@ class FixSession:
         #: Messages that came too early; None for those that were answered at once.
         self._early: dict[int, Message | None] = {}
         self._asked = 0
+        self._parts = ResendParts()
         #: How many ResendRequests in a row have brought nothing, and what was garbled since the first of them.
         self._vain_requests = 0
         self._garbling = ""
@@ -185,6 +190,11 @@ class FixSession:
     def has_gap(self) -> bool:
         """Whether the other side has yet to send messages again."""
         return bool(self._early)
+
+    @property
+    def is_dismissed(self) -> bool:
+        """Whether the connection only waits for the answer to a Logout."""
+        return bool(self._left) and not self._is_counting
 
     def unread(self) -> Iterator[tuple[str, str]]:
         """The types and bodies of the kept messages of which the other side has not said that it has read them."""
@@ -216,6 +226,7 @@ class FixSession:
         self.began = parse_time(logon.get(Tag.SendingTime))
         self._tested = 0
         self._left = self._asked = self._rejections = 0
+        self._parts = ResendParts()
         self._note_progress()
         self._is_counting = True
         self._is_finishing = False
@@ -235,6 +246,7 @@ class FixSession:
             self._sent.clear()
             self._kept = self._kept_bytes = 0
             self.numbering += 1
+            self._parts = ResendParts()
             self.since = max(self.since, just_after(logon))
         if number < self.next_in:
             self._end_too_low(number, now)
@@ -415,6 +427,27 @@ class FixSession:
             self._note_resending(message, now, has_advanced=expected != (self._answered, self.next_in))
         return found
 
+    def ask_for_next_part(self, now: int) -> bool:
+        """Continue with a long gap if its present part has come; returns whether there is a request to send."""
+        is_due = 0 < self._parts.last < self.unanswered and self.is_connected and not self._left
+        if is_due:
+            self._ask(now, self.unanswered)
+        return is_due
+
+    def overtaking(self, may_overtake: Callable[[Message], bool], now: int) -> list[Message]:
+        """Copies of new messages behind a long gap, which the application executes at once.  Each comes only once."""
+        if not (self._parts.last and self.is_connected and self._is_counting):
+            return []
+        found: list[Message] = []
+        for message in filter(None, self._early.values()):
+            is_new = not message.has_overtaken and message.get(Tag.PossDupFlag) != "Y"
+            if is_new and may_overtake(message) and self._problem(message, now) is None:
+                first_sent = self._clock.observe(message, now)
+                copy = msgspec.structs.replace(message, numbering=_OUT_OF_TURN, first_sent=first_sent)
+                found += self._pass_on(copy, now)
+                message.has_overtaken = True
+        return found
+
     def note_garbled(self, fault: str) -> None:
         """Note why bytes were skipped, which may have been the answer to a ResendRequest."""
         if self._asked:
@@ -428,6 +461,8 @@ class FixSession:
         """Decide after a message whether the open ResendRequest has to be repeated, and when."""
         is_answer = message.get(Tag.PossDupFlag) == "Y" or message.type == SEQUENCE_RESET
         awaits_processed = self._answered < self._known and not is_answer
+        if is_answer and has_advanced and message.type not in _SESSION_TYPES:
+            self._parts.note_resent(message.number)
         if has_advanced or not self._early:
             self._note_progress()
         if not (self._early or awaits_processed):
@@ -590,7 +625,7 @@ class FixSession:
 
     def _reject_skipped(self, messages: Sequence[Message], now: int) -> None:
         for message in messages:
-            if message.type in self.dictionary:
+            if message.type in self.dictionary and not message.has_overtaken:
                 text = "a reset of the numbers has skipped this message, and it was not executed"
                 self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
 
@@ -605,7 +640,8 @@ class FixSession:
 
     def _ask(self, now: int, first: int) -> None:
         self._asked = now
-        self.send(RESEND_REQUEST, [(7, first), (16, 0)], now)
+        last = self._parts.begin(first, min(self._early, default=first))
+        self.send(RESEND_REQUEST, [(7, first), (16, last)], now)
 
     def _ask_again(self, now: int) -> None:
         """Repeat a ResendRequest, or log out if later messages have waited for too many."""

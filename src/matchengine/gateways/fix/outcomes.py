@@ -95,7 +95,7 @@ class Outcomes:
         return found
 
     async def find_repeated(self, messages: Iterable[Message]) -> dict[Message, Outcome]:
-        """For the first messages with PossResend: the outcome of an earlier attempt, or None if there was none."""
+        """For the first repeated messages: the outcome of an earlier attempt, or None if there was none."""
         distinct: dict[tuple[bool, str], Message] = {}
         for message in takewhile(is_repeated, messages):
             _, tag = FIRST_REPORTS[message.type]
@@ -172,8 +172,9 @@ def is_only_answered(message: Message) -> bool:
 
 
 def is_repeated(message: Message) -> bool:
-    """Whether an order, or a change of one, has a new number and may have been executed with another one."""
-    return message.values.get(Tag.PossResend) == "Y" and message.type in FIRST_REPORTS and not message.is_known
+    """Whether an order, or a change of one, has a new number and may have been executed all the same."""
+    may_be_executed = message.has_overtaken or message.values.get(Tag.PossResend) == "Y"
+    return may_be_executed and message.type in FIRST_REPORTS and not message.is_known
 
 
 def _unknown(message: Message, why: str) -> OutgoingMessage:

@@ -1,9 +1,10 @@
 """Trades for the account of one FIX session, as long as this gateway has it.
 
-Rules of this file.  The messages of a client are executed in their order: those that have come while the exchange was
-executing others go to it together.  With them goes the number after the last one.  The exchange stores it and executes
-the messages, or refuses both because another gateway has the session now.  Orders and other changes of the numbers wait
-for each other, so none is overtaken by an older one.  They do not wait for answers, which may take much longer.
+Rules of this file.  The messages of a client are executed in their order, but for the cancels that the session lets
+overtake.  Those that have come while the exchange was executing others go to it together.  With them goes the number
+after the last one.  The exchange stores it and executes the messages, or refuses both because another gateway has the
+session now.  Orders and other changes of the numbers wait for each other, so none is overtaken by an older one.  They
+do not wait for answers, which may take much longer.
 """
 
 import asyncio
@@ -20,13 +21,15 @@ from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
 from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
+from matchengine.gateways.fix.floods import FloodWatch
 from matchengine.gateways.fix.measurements import count_round
-from matchengine.gateways.fix.messages import QUERIES
+from matchengine.gateways.fix.messages import CANCEL, MASS_CANCEL, QUERIES
 from matchengine.gateways.fix.orders import account_of
 from matchengine.gateways.fix.queries import Queries
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog, SessionLostError
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.measurements import RequestCounts
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -93,10 +96,13 @@ class FixTrader:
         self._execution = MessageExecutor(self._submit, self._pass_over, reader, self.feed, first_reports, settings)
         self.queries = Queries(reader, self._execution, settings, market_ns)
         self._waiting: deque[Message] = deque()
+        #: Cancels that come before the waiting messages when the present round has ended.
+        self._overtaking: list[Message] = []
         self._has_waiting = asyncio.Event()
         self._has_answered_all = asyncio.Event()
         self._has_answered_all.set()
         self._link: ClientLink | None = None
+        self.flood_watch = FloodWatch(time.monotonic_ns())
         self._read = _Progress(0, claimed.answered, claimed.reported, session.numbering)
         #: What the client will have when it answers the last question.
         self._asked: _Progress | None = None
@@ -123,11 +129,29 @@ class FixTrader:
 
     def receive(self, message: Message) -> None:
         """Take a message of the client."""
+        self._note_arrival(message)
+        self._waiting.append(message)
+
+    def _note_arrival(self, message: Message) -> None:
         message.received_monotonic = now = time.monotonic_ns()
         message.first_sent_monotonic = message.first_sent + now - time.time_ns()
-        self._waiting.append(message)
         self._has_waiting.set()
         self._has_answered_all.clear()
+
+    def work_on_gap(self) -> None:
+        """Let cancels overtake a long gap in the client's numbers, and ask for its next part when nothing waits."""
+        now = time.time_ns()
+        for message in self.session.overtaking(self._may_overtake, now):
+            self._note_arrival(message)
+            self._overtaking.append(message)
+        if not self._waiting and self.session.ask_for_next_part(now):
+            self._on_change()
+
+    def _may_overtake(self, message: Message) -> bool:
+        """Whether a message cancels what is open now.  The order of any other cancel may be in the gap."""
+        if message.type == CANCEL:
+            return self.feed.orders.find(message.get(Tag.OrigClOrdID)) is not None
+        return message.type == MASS_CANCEL
 
     async def finish(self) -> None:
         """Take no more messages on this connection, and return when all earlier ones are answered."""
@@ -149,6 +173,7 @@ class FixTrader:
     def logged_on(self, link: ClientLink) -> None:
         """The client has a new connection, on which it will not answer what it was asked before."""
         self._link, self._asked = link, None
+        self.flood_watch = FloodWatch(time.monotonic_ns())
 
     def tick(self, now: int) -> None:
         """Ask what the client has read, and store what is new; call this about once a second."""
@@ -254,6 +279,8 @@ class FixTrader:
         """Execute the client's messages, until cancelled."""
         while True:
             await self._has_waiting.wait()
+            while self._overtaking:
+                self._waiting.appendleft(self._overtaking.pop())
             if self._waiting[0].type in QUERIES:
                 self._taken = 1
                 is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
@@ -264,15 +291,23 @@ class FixTrader:
                 await run()
             duration_ns = time.monotonic_ns() - self._waiting[0].received_monotonic
             count_round(self._requests, self._taken, self.feed.take_refusals(), duration_ns)
+            self._watch_backlog()
             was_busy = self.is_busy
             for _ in range(self._taken):
                 self._waiting.popleft()
             self._executing = 0
-            if not self._waiting:
+            if not (self._waiting or self._overtaking):
                 self._has_waiting.clear()
                 self._has_answered_all.set()
+                self.work_on_gap()
             if was_busy:
                 self._on_change()
+
+    def _watch_backlog(self) -> None:
+        oldest = self._waiting[0]
+        # Fewer messages are late for another reason, such as a slow link or a clock that was set back.
+        is_backlog = len(self._waiting) > _MAX_TOGETHER
+        self.flood_watch.note_round(oldest, is_backlog_late=is_backlog and self._execution.lateness()(oldest))
 
     async def _pass_over(self) -> None:
         """Store numbers that count the messages that :meth:`trade` has taken, without executing those messages."""
