@@ -13,7 +13,7 @@ from enum import IntEnum
 from functools import wraps
 from typing import Final, TextIO
 
-from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError
 from matchengine.util.printable import printable_lines
 
 _STDERR: Final = 2
@@ -71,6 +71,8 @@ def _code_of_refusal(error: RefusedError) -> Exit:
     """A certificate that expires while a command runs gives the same code as one that had expired at the start."""
     from matchengine.replication.client.nodes.refusals import UnauthenticatedError  # noqa: PLC0415 - it loads gRPC
 
+    if isinstance(error, NoLeaderError):  # the nodes were busy until the timeout
+        return Exit.ENVIRONMENT
     return Exit.USAGE if isinstance(error, UnauthenticatedError) else Exit.FAILED
 
 

@@ -25,6 +25,7 @@ from matchengine.data.archive_files import MAX_ROWS, ArchiveFiles
 from matchengine.data.archive_format import ArchivedFile, ArchiveGap
 from matchengine.data.tables import joined
 from matchengine.errors import (
+    BusyError,
     DataDirInUseError,
     HistoryChangedError,
     MatchEngineError,
@@ -185,7 +186,7 @@ class Archiver:
             async with aclosing(self.feed.follow(after, last)) as pieces:
                 async for piece in pieces:
                     yield piece
-        except HistoryChangedError:
+        except BusyError, HistoryChangedError:
             raise
         except RefusedError:
             is_delisted = await self.feed.end() is None

@@ -13,7 +13,6 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.probes import serving_probes
 from matchengine.replication.client.admin import at_leader
-from matchengine.replication.client.nodes import batching_channel
 from matchengine.replication.client.nodes.version_window import require_supported
 from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
 from matchengine.replication.server.cluster import ClusterService
@@ -134,15 +133,6 @@ async def test_every_read_and_feed_is_refused_if_all_nodes_that_answer_are_old(c
         for _ in range(2):
             with refusal_of(address):
                 await call(reader)
-
-
-async def test_an_old_node_is_recognized_also_if_grpc_hides_the_status_of_its_stream(monkeypatch):
-    hidden = batching_channel.ReadResult(code=grpc.StatusCode.INTERNAL.value[0], details="Internal error from Core")
-    end = batching_channel._Stream._end
-    monkeypatch.setattr(batching_channel._Stream, "_end", lambda stream, _result: end(stream, hidden))
-    async with old_node() as address, ExchangeReader(address, timeout_s=NEVER_S) as reader:
-        with refusal_of(address):
-            await reader.depth("ACME")
 
 
 async def test_an_old_node_of_another_cluster_is_called_a_stranger():

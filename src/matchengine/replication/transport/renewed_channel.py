@@ -20,6 +20,7 @@ import grpc
 
 from matchengine.replication.transport.grpc_threads import note_closed_endpoint
 from matchengine.replication.transport.host_names import HostName
+from matchengine.replication.transport.stream_status import keep_status
 
 #: How old a channel must be before a new call or ``look_up_again`` replaces it to force a DNS lookup.  Until then,
 #: gRPC's own backoff is still short.
@@ -101,6 +102,8 @@ class RenewedChannel:
             if self._may_look_up() and self.newest.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
                 self.replace(self.make())
             begun = getattr(self.newest, kind)(*method, **codecs)(*arguments, **options)
+            if kind.startswith("stream_"):
+                keep_status(begun)
             self._add_call(begun)
             return begun
 

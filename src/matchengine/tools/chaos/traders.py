@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.errors import BusyError, MatchEngineError, RefusedError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.types import (
     A_DAY,
@@ -519,6 +519,9 @@ async def query_order(history: CallHistory, reader: ExchangeReader, symbol: str,
 async def _noted(record: Record, history: CallHistory, read: Callable[[], Awaitable[CallResult]]) -> Record:
     try:
         record.end(await read())
+    except BusyError:
+        history.forget(record)
+        raise
     except RefusedError as error:
         # For example for an instrument that is not listed.  The checker reports such an answer as a violation.
         record.end(CallRefused(str(error)))

@@ -16,7 +16,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.errors import BusyError, MatchEngineError, RefusedError
 from matchengine.exchange.instruments import Instrument
 from matchengine.gateways.web.market.candles import INTERVALS
 from matchengine.gateways.web.market.recorded_sums import SUM_DECIMALS, CandleSums, ClosedCandle, RecordedSums
@@ -265,6 +265,8 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             if self._status.last_price and not self._has_book:
                 await mover.move([])
                 self._has_book = True
+        except BusyError:
+            raise
         except (RefusedError, ValueError) as error:
             self._say_once(f"the flow skips some prices in the file: {error}", kind="left out")
         if self._index and mark_path:  # the mark has a close of its own

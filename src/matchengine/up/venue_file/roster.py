@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from matchengine.errors import InputError, RefusedError
+from matchengine.errors import BusyError, InputError, RefusedError
 from matchengine.gateways.web.desk.names import parse_name
 from matchengine.gateways.web.desk.profit import traded
 from matchengine.readers.table_reader import TableWithHeader, optional
@@ -149,6 +149,9 @@ async def _is_unused(reader: ExchangeReader, account: int) -> bool:
     if traded(await own.account_status()) or await own.open_orders():
         return False
     # The status has no trades in contracts.  Without a journal, nothing tells of them.
-    with suppress(RefusedError):
+    try:
         return not (await own.past_reports(executions=True, limit=1)).reports
-    return True
+    except BusyError:
+        raise
+    except RefusedError:
+        return True

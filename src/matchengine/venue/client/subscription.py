@@ -19,7 +19,7 @@ from matchengine.replication.client.nodes.batching_channel import stub_on
 from matchengine.replication.client.nodes.cluster_check import confirm_cluster
 from matchengine.replication.client.nodes.connecting import pause
 from matchengine.replication.client.nodes.known_nodes import KnownNodes
-from matchengine.replication.client.reads.node_loop import NodeLoop, UnservedError, explain_timeout
+from matchengine.replication.client.reads.node_loop import NodeLoop, UnservedError, error_after_timeout
 from matchengine.replication.client.reads.route import ReadRoute
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.venue.client.lag import Lag
@@ -170,7 +170,7 @@ class Subscription:
     async def _timeout_error(self, nodes: KnownNodes, route: ReadRoute) -> NoLeaderError:
         if self._behind_s >= route.quiet_s(HEARTBEAT_S):
             return self._too_slow()
-        return NoLeaderError(_GIVEN_UP.format(route.timeout_s) + await explain_timeout(nodes, route))
+        return await error_after_timeout(nodes, route, _GIVEN_UP.format(route.timeout_s))
 
     def _too_slow(self) -> NoLeaderError:
         given_up = _GIVEN_UP.format(self._route.timeout_s)

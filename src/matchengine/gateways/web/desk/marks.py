@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.errors import GapError, RefusedError
+from matchengine.errors import BusyError, GapError, RefusedError
 from matchengine.gateways.web.market.markets import ListedMarket, is_spot, market_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
@@ -38,6 +38,8 @@ async def mark_of(reader: ExchangeReader, status: pb.InstrumentStatusResponse, *
 async def _mark_from_journal(reader: ExchangeReader, symbol: str, last_price: str) -> Mark:
     try:
         page = await reader.past_trades(symbol, newest=True, limit=_MARK_TRADES)
+    except BusyError:
+        raise
     except GapError, RefusedError:
         return Mark(last_price, "they are no longer in the journal, so its mark is its last price")
     trades = sorted((each for each in page.trades if not each.busted), key=lambda each: Decimal(each.price))

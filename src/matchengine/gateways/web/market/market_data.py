@@ -5,7 +5,7 @@ import math
 from collections.abc import Sequence
 from typing import Final, Protocol
 
-from matchengine.errors import RefusedError
+from matchengine.errors import BusyError, RefusedError
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed, BinanceBookFeed, BinanceTradeFeed
 from matchengine.gateways.web.market.charts import Charts
@@ -223,6 +223,8 @@ class MarketData:
             return None
         try:
             book = await feed.depth(1, self.server.accounts_reader.read_index)
+        except BusyError:
+            raise
         except RefusedError:  # the feed has outlived its market, whose history is still there
             return None
         trades = self.trades.find(symbol)

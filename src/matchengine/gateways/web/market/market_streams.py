@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from matchengine.errors import GapError, MatchEngineError, RefusedError
+from matchengine.errors import BusyError, GapError, MatchEngineError, RefusedError
 from matchengine.gateways.web.market.candles import interval_start
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.market.market_feeds import KLINE, interval_of
@@ -209,4 +209,4 @@ def _may_pass(error: ApiError | MatchEngineError) -> bool:
     """Whether the same request may succeed later."""
     if isinstance(error, ApiError):
         return error.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
-    return isinstance(error, UnauthenticatedError) or not isinstance(error, RefusedError)
+    return isinstance(error, BusyError | UnauthenticatedError) or not isinstance(error, RefusedError)

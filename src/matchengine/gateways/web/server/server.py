@@ -4,13 +4,13 @@ import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext
 from functools import lru_cache, partial
 from itertools import count
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from matchengine.errors import RefusedError
+from matchengine.errors import BusyError, RefusedError
 from matchengine.gateways.measurements import RequestCounts
 from matchengine.gateways.web.server.binance_sockets import BinanceSockets
 from matchengine.gateways.web.server.binance_weights import AddressWeights, Values, Weight
@@ -168,7 +168,11 @@ class Server:
         """``act(feed)`` for each feed that the cluster still serves, a few at a time."""
 
         async def unless_refused(feed: K) -> None:
-            with suppress(RefusedError):  # its market was delisted, or its account revoked
+            try:
                 await act(feed)
+            except BusyError:
+                raise
+            except RefusedError:  # its market was delisted, or its account revoked
+                return
 
         await self.read_each(feeds, unless_refused)

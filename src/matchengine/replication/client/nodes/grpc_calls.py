@@ -208,7 +208,7 @@ _RETRY: Final = frozenset(
         grpc.StatusCode.DEADLINE_EXCEEDED,
         grpc.StatusCode.RESOURCE_EXHAUSTED,
         grpc.StatusCode.CANCELLED,
-        # gRPC's status for a write after the end of the stream.
+        # gRPC's status for a stream that was reset, as by a proxy.
         grpc.StatusCode.INTERNAL,
     }
 )

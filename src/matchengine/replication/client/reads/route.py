@@ -71,6 +71,8 @@ class ReadRoute:
         self._is_slow: dict[str, bool] = {}
         self._has_failure = False
         self._reason = ""
+        #: Whether that reason is a quota, or too much work.
+        self._is_busy = False
         self._probe: ReadRoute | None = None
         self._gap: _Gap | None = None
 
@@ -117,7 +119,7 @@ class ReadRoute:
         self._asked.clear()
         self._failures.pop(address, None)
 
-    def failed(self, address: str, reason: str, *, is_cancelled: bool = False) -> bool:
+    def failed(self, address: str, reason: str, *, is_cancelled: bool = False, is_busy: bool = False) -> bool:
         """A call has failed, for a ``reason`` if the node gave one.  Returns whether another node is to be asked.
 
         If a call fails at the moment of its cancellation, gRPC reports the failure instead of the cancellation.
@@ -127,6 +129,8 @@ class ReadRoute:
         if address in self._asked:
             self._asked.remove(address)
         self._reason = reason or self._reason
+        if reason:
+            self._is_busy = is_busy
         self._has_failure = True
         self._is_slow[address] = False
         self._count_failure(address)
@@ -232,6 +236,12 @@ class ReadRoute:
         """The last reason that a running node gave for a failure.  It says more than another node's silence."""
         of_probe = "" if self._probe is None else self._probe.stated_reason()
         return self._reason or of_probe
+
+    def is_refused_as_busy(self) -> bool:
+        """Whether the :meth:`stated_reason` is a quota, or too much work."""
+        if self._reason:
+            return self._is_busy
+        return self._probe is not None and self._probe.is_refused_as_busy()
 
     # --- when to accept a gap --------------------------------------------------------------
 
