@@ -138,6 +138,12 @@ async def test_the_network_is_blamed_only_if_a_majority_runs(running, line, blam
     assert any("check the network" in trouble for trouble in troubles_of(found)) == blames_network
 
 
+async def test_the_network_is_not_blamed_if_the_majority_needs_a_voter_that_waits_without_data():
+    found = await look(Network({"a": node("pre_candidate"), "c": node(index=1, awaited_voters=["b"])}))
+    (trouble,) = troubles_of(found)
+    assert trouble.startswith("c: started without data")
+
+
 async def test_the_leader_is_found_through_a_node_that_does_not_list_it():
     network = Network(trio(c=node(voters="c", leader_id="a", leader_address="a:1")))
     found = await probe_cluster(network, ["c:1"], 0, with_hashes=False)

@@ -58,7 +58,7 @@ def _troubles(node: MemberStatus, found: ClusterStatus) -> list[str]:
 
 
 def _why_without_leader(node: MemberStatus, found: ClusterStatus) -> str:
-    """Why the node follows no leader, with the remedy; ``""`` if it follows one, or the verdict says why."""
+    """Why the node follows no leader, with the remedy; ``""`` if it follows one, or another line says why."""
     if node.awaited_voters:
         return (
             "started without data, and cannot help to elect a leader until more of these voters answer it: "
@@ -70,11 +70,19 @@ def _why_without_leader(node: MemberStatus, found: ClusterStatus) -> str:
             "belongs to no cluster, because its data directory is new; check --data-dir, "
             "or create a cluster with --bootstrap, or add the node to one with `matchengine member add`"
         )
-    if found.voters_to_start or found.is_split:
+    if found.voters_to_start or found.is_split or _lacks_voters_with_data(found):
         return ""
     if node.role in _STANDING:
         return "asks for votes and gets no majority; check the network between it and the others"
     return "" if node.hears_leader else "hears no leader; check the network between this node and the leader"
+
+
+def _lacks_voters_with_data(found: ClusterStatus) -> bool:
+    """Whether a majority answers only if the voters count that started without data, and still wait for others."""
+    if found.leader is not None or found.membership is None:
+        return False
+    able = {node.id for node in found.nodes if node.answers and not node.awaited_voters}
+    return len(able & found.membership.voters) < found.membership.quorum
 
 
 def _stall_text(node: MemberStatus) -> str:

@@ -13,6 +13,8 @@ from tests.docs.page_blocks import run_by
 from matchengine import Machine, MachineClient, Node, NodeConfig, NoLeaderError, RefusedError
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth import directory
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.nodes.channel_pool import Channels
 from matchengine.replication.host import majority_check
 
 pytestmark = [pytest.mark.ci, pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")]
@@ -110,6 +112,19 @@ async def test_a_node_without_its_own_name_works_alone_and_is_not_added_as_a_vot
         assert await add_one(first.config.address) == 1
         with pytest.raises(RefusedError, match=r"lacks the DNS name nodeB\.nodes\.matchengine"):
             await first.add_voter("nodeB", second.config.address)
+
+
+async def test_who_adds_a_running_node_of_another_authority_learns_that_its_certificate_is_the_reason(
+    site, tmp_path, monkeypatch
+):
+    channels = Channels(tmp_path / "certs/alice")
+    (tmp_path / "other").mkdir()
+    monkeypatch.chdir(tmp_path / "other")
+    run(RECIPE)
+    async with node("nodeA") as foreign:
+        with pytest.raises(RefusedError, match=r"the certificate of the node at \S+ is not accepted"):
+            await Admin(channels).until_joinable("", "nodeA", foreign.config.address, 0.2)
+    await channels.close()
 
 
 @pytest.mark.parametrize(("old", "new", "key"), [("P-256", "P-521", "P-521"), (P256, "-newkey ed25519", "Ed25519")])

@@ -98,7 +98,8 @@ class Admin:
             async with asyncio.timeout(timeout_s):
                 found = await self._first_answer(address)
         except TimeoutError:
-            raise RefusedError(f"{address} does not answer; start the node before you add it") from None
+            tls_fault = await self._channels.explain_silence(address)
+            raise RefusedError(tls_fault or f"{address} does not answer; start the node before you add it") from None
         if found is None:
             return
         if found.id != server_id:
