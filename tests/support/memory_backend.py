@@ -92,6 +92,9 @@ class MemoryBackend:
     def add_to(self, server: Any) -> None:
         pass
 
+    async def finish_repairs(self) -> None:
+        pass
+
     def stop(self, error: Exception) -> None:
         self._stopped = StoppedError(str(error))
         self.wake()

@@ -4,6 +4,7 @@ import asyncio
 import json
 import logging
 import shutil
+from unittest.mock import AsyncMock
 
 import grpc
 import pytest
@@ -13,10 +14,11 @@ from tests.replication.conftest import on_each_backend
 from async_waiting import until
 from matchengine.cli.cluster_advice import troubles_of
 from matchengine.cluster.processes import free_addresses
-from matchengine.errors import DivergedError, MatchEngineError
+from matchengine.errors import DivergedError, MatchEngineError, RefusedError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.admin.probing import probe_cluster
 from matchengine.replication.client.nodes.channel_pool import Channels
+from matchengine.replication.host import majority_check, recalling
 from matchengine.replication.host.peer_reports import ask_report
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.settings import Timing
@@ -128,6 +130,64 @@ async def test_a_wiped_node_beside_a_lagging_one_waits_and_says_for_whom(nodes, 
     assert trio.have(b"late")
     await trio.stop("a")
     await trio.write(b"with the vote of b")
+
+
+@pytest.mark.ci
+async def test_a_new_voter_that_cannot_call_back_is_refused_and_the_cluster_goes_on(nodes, monkeypatch):
+    monkeypatch.setattr(majority_check, "WAIT_S", 2)
+    announced, listen = free_addresses(2)
+    first = await nodes.led(address=announced, listen=listen, timing=QUICK)
+    second = await nodes.start("b", timing=QUICK)
+    with pytest.raises(RefusedError, match=f"b at .* its calls to a at {announced} get no answer"):
+        await first.change_membership(ChangeMembership(ChangeKind.ADD_VOTER, "b", second.config.address))
+    assert [server.id for server in (await first.status()).configuration.servers] == ["a"]
+    await first.propose(b"goes on")
+
+
+async def test_a_new_voter_is_added_at_the_index_that_the_operator_has_named_or_not_at_all(nodes):
+    first = await nodes.led()
+    second = await nodes.start("b")
+    index = await first.change_membership(ChangeMembership(ChangeKind.ADD_VOTER, "a", first.config.address))
+    with pytest.raises(RefusedError):
+        await first.change_membership(ChangeMembership(ChangeKind.ADD_VOTER, "b", second.config.address, index - 1))
+    assert len((await first.status()).configuration.servers) == 1
+    await first.change_membership(ChangeMembership(ChangeKind.ADD_VOTER, "b", second.config.address, index))
+    assert (await first.status()).configuration.voters() == ("a", "b")
+
+
+@pytest.mark.ci
+async def test_no_voter_is_removed_if_the_rest_needs_one_that_does_not_know_its_debt(nodes, monkeypatch):
+    trio = await Trio(nodes, timing=TIMING).found()
+    leader = await trio.at_leader(lambda node: asyncio.sleep(0, node))
+    wiped, other = (name for name in "abc" if name != leader.config.id)
+    await trio.wipe(wiped)
+    monkeypatch.setattr(recalling, "ask_report", AsyncMock(return_value=None))
+    monkeypatch.setattr(majority_check, "WAIT_S", 2)
+    await trio.start(wiped)
+    with pytest.raises(RefusedError, match=rf"it needs 2 of 2 voters, and {wiped} at \S+ has no data"):
+        await leader.change_membership(ChangeMembership(ChangeKind.REMOVE_SERVER, other))
+    await trio.write(b"goes on")
+
+
+@pytest.mark.ci
+async def test_an_empty_node_at_a_reused_address_joins_its_own_cluster_although_the_old_one_leads(nodes):
+    old = await Trio(nodes).found()
+    await old.write(*[b"old"] * 20)
+    await old.wipe("b")
+    await old.write(b"old")
+    second = await nodes.start("b2", address=old.addresses["b"])
+    await until(lambda: second.group.recalling._loop._recall.strangers)
+    first = await nodes.led("a2")
+    await first.change_membership(ChangeMembership(ChangeKind.ADD_VOTER, "b2", second.config.address))
+    await second.wait_applied((await first.propose(b"new")).index)
+    assert (second.machine.commands, second.leader_id) == ([b"new"], "a2")
+
+    # A node of its own cluster is heard at the address of the old leader.
+    old_leader = await old.at_leader(lambda node: asyncio.sleep(0, node))
+    await old.stop("ac")
+    third = await nodes.join(first, "c2", address=old_leader.config.address)
+    await until(lambda: third.is_leader or first.transfer_leadership("c2"), despite=MatchEngineError)
+    await until(lambda: second.leader_id == "c2")
 
 
 async def has_trouble(trio, *words):

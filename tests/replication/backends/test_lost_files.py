@@ -116,13 +116,51 @@ async def test_the_journal_of_an_exchange_does_not_stop_a_node_whose_directory_i
         assert (await reader.balances()).balances[0].free == "7.00"
 
 
+@pytest.mark.parametrize("kinds", [["segments"], ["segments", "snapshots"]], ids=["log", "log and snapshot"])
 @on_both
-async def test_a_stop_right_after_a_loss_repairs_the_log_first(nodes, monkeypatch):
+async def test_a_stop_right_after_a_loss_repairs_it_first(nodes, monkeypatch, kinds):
     monkeypatch.setattr(loss_watch, "INTERVAL_S", 600)
     node = await with_history(nodes)
-    for path in files(node, "segments"):
-        path.unlink()
+    for kind in kinds:
+        for path in files(node, kind):
+            path.unlink()
     assert await commands_after_restart(nodes, node) == COMMANDS[:2]
+
+
+@on_both
+async def test_a_stop_completes_the_repair_of_a_directory_that_was_deleted_before(nodes, tmp_path):
+    node = await with_history(nodes)
+    node.config.data_dir.rename(tmp_path / "deleted")
+    await until((node.config.data_dir / "node.json").exists, pause_s=0.001)
+    assert await commands_after_restart(nodes, node) == COMMANDS[:2]
+
+
+@pytest.mark.parametrize("keeps_directory", [False, True], ids=["deleted", "emptied"])
+@on_both
+async def test_a_stopping_node_does_not_bring_back_its_deleted_directory(nodes, monkeypatch, caplog, keeps_directory):
+    monkeypatch.setattr(loss_watch, "INTERVAL_S", 600)
+    node = await with_history(nodes)
+    directory = node.config.data_dir
+    shutil.rmtree(directory)
+    if keeps_directory:
+        directory.mkdir()
+    await node.stop()
+    assert directory.exists() == keeps_directory
+    assert not [*directory.glob("*")]
+    assert "does not write its deleted directory" in caplog.text
+
+
+@on_both
+async def test_no_write_during_a_stop_brings_back_a_deleted_directory(nodes):
+    node = await nodes.led(timing=ALONE, **of_exchange(retention=Retention()))
+    async with ExchangeClient(node.config.address) as client:
+        await client.add_asset("USD", 2)
+    await node.group.finish_repairs()
+    shutil.rmtree(node.config.data_dir)
+    with pytest.raises(MatchEngineError):
+        await node.snapshot()
+    await node.stop()
+    assert not node.config.data_dir.exists()
 
 
 @on_both

@@ -7,6 +7,7 @@ import pytest
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.replication.client.admin import joining
 from matchengine.replication.client.admin.joining import Joining
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 Server = GetConfigurationResponse.Server
@@ -28,6 +29,7 @@ class Cluster:
         self.members = [FIRST, *members]
         self.answers = {"a:1": [leading(9)], **{f"{name}:1": answers for name, answers in stats.items()}}
         self.changes = []
+        self.awaited_voters = []
 
     async def configuration(self, address):
         added = [Server(id=change[2], address=change[3]) for change in self.changes]
@@ -37,6 +39,9 @@ class Cluster:
         answers = self.answers[address]
         answer = answers.pop(0) if len(answers) > 1 else answers[0]
         return answer() if callable(answer) else answer
+
+    async def try_status(self, _address):
+        return StatusResponse(awaited_voters=self.awaited_voters)
 
     async def add_nonvoter(self, leader, server_id, address):
         self.changes.append(("nonvoter", leader, server_id, address))
@@ -105,6 +110,15 @@ async def test_a_node_that_gets_no_entries_is_removed_again(monkeypatch, answer,
     monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(b=[answer])
     with pytest.raises(RefusedError, match=words):
+        await join(cluster)
+    assert cluster.changes == [ADDED, REMOVED]
+
+
+async def test_a_node_that_cannot_call_the_voters_is_told_from_one_that_the_leader_cannot_call(monkeypatch):
+    monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
+    cluster = Cluster(b=[following(0, "never")])
+    cluster.awaited_voters = ["a"]
+    with pytest.raises(RefusedError, match=r"b has no data.* its calls to a at a:1 get no answer"):
         await join(cluster)
     assert cluster.changes == [ADDED, REMOVED]
 

@@ -147,3 +147,26 @@ def test_a_caller_is_asked_where_it_answers_and_not_at_its_old_address():
     recall.called_by(Server("a", "moved:1"))
     recall.heard("a", report(9))
     assert recall.servers["a"].address == "moved:1"
+
+
+def test_a_better_log_that_does_not_list_the_server_is_of_another_cluster():
+    recall = recall_of(x=report(50, "xyz", term=9))
+    assert (recall.conclusion(), recall.awaited, recall.has_seen_history) == (None, (), False)
+    recall.called_by(Server("a", "a:1"))
+    recall.heard("a", report(5, "aw"))
+    assert (recall.conclusion(), recall.strangers) == (Recalled(Position(2, 5), 2), {"x:1"})
+    assert set(recall.servers) == {"a", "x"}
+
+
+def test_a_voter_that_does_not_list_the_server_is_believed_once_another_has_listed_that_voter():
+    recall = recall_of(c=report(12, "bcd"), b=report(11, "abc"))
+    assert recall.strangers == {"b:1", "c:1"}
+    recall.heard("a", report(9, "abw"))
+    recall.missed("a")
+    assert (recall.strangers, recall.awaited) == (set(), ("d",))
+
+
+def test_a_caller_without_an_id_is_known_by_its_address():
+    recall = recall_of(a=report(9))
+    recall.called_by(Server("b:1", "b:1"))
+    assert recall.strangers == set()

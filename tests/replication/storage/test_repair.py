@@ -27,7 +27,9 @@ class Node:
         self.fs = fs
         self.storage = open_storage(root, "a", segment_bytes=2048, fs=fs)
         self.wants_snapshot = False
-        self.watched = WatchedStorage("a", RepairableStorage(self.storage, self.storage.restore(), self.ask))
+        self.watched = WatchedStorage(
+            "a", self.storage.data_dir, RepairableStorage(self.storage, self.storage.restore(), self.ask)
+        )
         self.watch = self.watched.watch
         self.entries = []
         self.covered = 0

@@ -30,7 +30,7 @@ PLANTED = (
 #: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
 BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
-#: futures, shared reads, clients that go from node to node, gateways, and overload.
+#: futures, shared reads, clients that go from node to node, gateways, overload, and nodes of other clusters.
 plain = like(
     lambda world: world.limits.update(max_lag_ticks=0),
     order_entry=0.0,
@@ -42,6 +42,7 @@ plain = like(
     has_routed_clients=False,
     has_gateways=False,
     is_overloaded=False,
+    has_strangers=False,
 )
 
 

@@ -1,6 +1,6 @@
 """Bugs in how a node that has lost its disk finds out what it owes, and in how it keeps to that."""
 
-from planting import F, Planted, edited, like, long_logs, replaced, steady
+from planting import F, Planted, always, edited, like, long_logs, replaced, steady
 
 from matchengine.replication.raft import voting
 from matchengine.replication.raft.candidacy import Candidacy
@@ -27,6 +27,7 @@ def slow_catch_up(world: World) -> None:
 
 
 grown = like(slow_catch_up, grows=True)
+among_strangers = like(forgetful, has_strangers=True)
 
 DEBTS = (
     Planted("an empty node takes part at once", "", "kept promises",
@@ -57,6 +58,10 @@ DEBTS = (
     Planted("the members in another node's catching-up log are trusted", "", "kept promises",
             edited(Recall.conclusion, {" and self._is_vouched_for(best)": ""}),
             WIPES, 5, habits=grown, saying="neither holds nor owes"),
+    Planted("an empty node believes the report of any caller", "", "own cluster",
+            replaced(Recall, "_is_of_own_cluster", always), WIPES, habits=among_strangers),
+    Planted("the held calls of another cluster are handled", "", "own cluster",
+            edited(Debt.strangers_named, {"event.addresses": "frozenset()"}), WIPES, habits=among_strangers),
     Planted("all entries found at a start count as applied", "", "clear stop",
             edited(RaftLog.__init__, {"= restored.applied.index": "= self.last_index"}),
             (F.SUCCESSION, F.KILL), habits=steady, saying="is committed here with another term", seed=16),

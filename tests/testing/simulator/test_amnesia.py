@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from planted import plain
-from planted_debts import WIPES, forgetful, grown, without_the_rule
+from planted_debts import WIPES, among_strangers, forgetful, grown, without_the_rule
 from planting import like, with_habits
 
 from matchengine.replication.raft.configuration import encode_configuration
@@ -21,7 +21,7 @@ from matchengine.replication.raft.types import (
     Restored,
     Server,
 )
-from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, amnesia, run
+from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, amnesia, run, strangers
 from matchengine.testing.simulator.amnesia import Situation
 from matchengine.testing.simulator.faults import ALL
 from matchengine.testing.simulator.host import End
@@ -82,8 +82,20 @@ def test_every_situation_occurs_and_every_rule_holds(monkeypatch):
     pytest.fail(f"too rare: {[situation.value for situation in Situation if counts[situation] < 2]}")
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("grows", [False, True])
+def test_empty_nodes_join_their_own_cluster_although_another_one_calls_them(monkeypatch, grows):
+    with_habits(like(plain, among_strangers, grows=grows))(monkeypatch)
+    result = run(Plan(1, 4000, nodes=3, faults=FAULTS))
+    assert result.failure is None
+    assert result.counts[strangers.CALLED]
+    assert result.counts[strangers.REFUSED]
+
+
 @pytest.mark.nightly
-@pytest.mark.parametrize("habits", [forgetful, grown], ids=["any cluster", "slow catch-ups"])
+@pytest.mark.parametrize(
+    "habits", [forgetful, grown, among_strangers], ids=["any cluster", "slow catch-ups", "strangers"]
+)
 def test_every_rule_holds_with_fresh_seeds_and_many_lost_disks(monkeypatch, search, habits):
     with_habits(like(plain, habits))(monkeypatch)
     for seed in search(seconds=60, at_least=20):

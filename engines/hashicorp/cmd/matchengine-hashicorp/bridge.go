@@ -45,7 +45,7 @@ type bridge struct {
 	raft      *raft.Raft
 	logs      raft.LogStore
 	snapshots *snapshotStore
-	debt      *debt
+	gate      *gate
 	losses    *lossWatch
 
 	lock      sync.Mutex // of writer, batch, through and restoring
@@ -125,7 +125,7 @@ func dialSocket(directory, name string) (net.Conn, error) {
 // serve says that Raft runs, and does from now on what the other half asks for.
 func (b *bridge) serve(n *node) {
 	b.raft = n.raft
-	b.debt = n.gate.debt
+	b.gate = n.gate
 	b.running.Store(true)
 	isNew := byte(0)
 	if b.isNew() {
@@ -178,6 +178,8 @@ func (b *bridge) take(kind byte, body []byte) error {
 		return b.takeRequest(body)
 	case frameOwe:
 		return b.takeDebt(body)
+	case frameRefuse:
+		return b.takeStrangers(body)
 	default:
 		return fmt.Errorf("bridge: frames of kind %d mean nothing here", kind)
 	}

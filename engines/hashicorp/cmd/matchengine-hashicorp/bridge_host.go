@@ -33,6 +33,19 @@ func (b *bridge) vetLeader(leader caller) bool {
 	return b.await(func() bool { return b.vetted >= number })
 }
 
+// takeStrangers replaces the addresses whose requests the gate refuses.
+func (b *bridge) takeStrangers(body []byte) error {
+	var addresses []string
+	if err := json.Unmarshal(body, &addresses); err != nil {
+		return fmt.Errorf("bridge: refused callers: %w", err)
+	}
+	if !b.running.Load() {
+		return errors.New("bridge: refused callers before Raft runs")
+	}
+	b.gate.strangers.Store(&addresses)
+	return nil
+}
+
 // takeDebt returns when the debt is on the disk, so that these frames take effect in their order.
 func (b *bridge) takeDebt(body []byte) error {
 	var owed struct {
@@ -45,5 +58,5 @@ func (b *bridge) takeDebt(body []byte) error {
 	if !b.running.Load() {
 		return errors.New("bridge: a debt before Raft runs")
 	}
-	return b.debt.owe(owed.Debt, owed.Term)
+	return b.gate.debt.owe(owed.Debt, owed.Term)
 }

@@ -86,5 +86,6 @@ func peerChecks(s settings, cluster *clusterIdentity, g *gate) []grpc.ServerOpti
 		checkRequests(newLoneFounder(s, g.callers).refuse),
 		checkRequests(cluster.refuseOthers),
 		checkRequests(g.hold),
+		checkRequests(g.refuseStrangers),
 	)
 }

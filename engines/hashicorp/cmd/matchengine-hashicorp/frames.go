@@ -12,7 +12,7 @@ import (
 //
 //	u32 length of what follows | u8 kind | body          (all numbers little-endian)
 const (
-	bridgeVersion = 6
+	bridgeVersion = 7
 	maxFrame      = 64 << 20
 	chunkSize     = 256 << 10
 
@@ -38,6 +38,7 @@ const (
 	framePong     = 21
 	frameOwe      = 22
 	frameVetted   = 23
+	frameRefuse   = 24
 
 	frameChunk = 32
 	frameEnd   = 33

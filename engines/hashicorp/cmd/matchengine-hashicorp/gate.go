@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,6 +32,8 @@ type gate struct {
 	candidacy *candidacy
 	debt      *debt
 	applied   appliedEntries
+	// strangers are the addresses of callers that the other half does not know to be of this cluster.
+	strangers atomic.Pointer[[]string]
 }
 
 // openGate comes before Raft starts, and may change its configuration.
@@ -78,6 +82,16 @@ func (g *gate) hold(ctx context.Context, request fromPeer) error {
 	case <-ctx.Done():
 		return status.Errorf(codes.Unavailable, "node %s has no data, and asks the other voters first", g.header.ID)
 	}
+}
+
+// refuseStrangers comes after hold, because the strangers are named while their requests wait.
+func (g *gate) refuseStrangers(_ context.Context, request fromPeer) error {
+	strangers := g.strangers.Load()
+	if strangers == nil || !slices.Contains(*strangers, callerOf(request).Address) {
+		return nil
+	}
+	g.callers.report(request)
+	return status.Errorf(codes.Unavailable, "node %s is not a member of the caller's cluster", g.header.ID)
 }
 
 // admits responds to a request that Raft must not get.

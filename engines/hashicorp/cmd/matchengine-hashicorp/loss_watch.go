@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 // The interval and the words are those of backends/loss_watch.py, which watches the rest of the data directory.
 const (
 	lossInterval = time.Second
+	lossSettle   = 250 * time.Millisecond
 	lossFormat   = "[ERROR] %s; the node saves its state again from memory. Find out what deletes or changes its files"
 	lossRemedy   = "do not stop this node, whose memory may hold the last copy: take a backup now (matchengine backup), " +
 		"and remove the cause; the node keeps trying"
@@ -29,6 +31,7 @@ type lossWatch struct {
 	mayWrite     func() error
 	takeSnapshot func() error
 
+	last  sync.Once
 	lock  sync.Mutex // held during a check
 	named string
 	fault atomic.Value
@@ -57,10 +60,30 @@ func (w *lossWatch) unrepaired() string {
 	return fault
 }
 
-// finish is a last check, after which none begins: the process is about to end.
+// finish is a last check, after which none begins: the node is about to stop.  It leaves a deleted directory alone.
 func (w *lossWatch) finish() {
-	w.lock.Lock()
-	w.inspect()
+	w.last.Do(func() {
+		w.snapshots.deletion.accept()
+		w.files.deletion.accept()
+		w.lock.Lock()
+		w.awaitEndOfDeletion()
+		if w.mayWrite() == nil {
+			w.inspect()
+		}
+	})
+}
+
+// awaitEndOfDeletion is needed because a directory that is half deleted looks like one that has lost some files.
+func (w *lossWatch) awaitEndOfDeletion() {
+	var seen []string
+	for w.mayWrite() == nil {
+		losses, _, _ := w.search()
+		if slices.Equal(losses, seen) {
+			return
+		}
+		seen = losses
+		time.Sleep(lossSettle)
+	}
 }
 
 func (w *lossWatch) check() {

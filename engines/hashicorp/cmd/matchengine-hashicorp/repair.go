@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 )
 
 const wasChanged = " was shortened or overwritten"
@@ -63,6 +64,24 @@ func writeAgain(path string, data []byte) (*os.File, error) {
 		return nil, err
 	}
 	return file, nil
+}
+
+// deletionGuard keeps the writes of a stopping node from bringing back a directory that was deleted.
+type deletionGuard struct {
+	isAccepted atomic.Bool
+}
+
+func (g *deletionGuard) accept() {
+	g.isAccepted.Store(true)
+}
+
+// check fails if the directory is gone, and has to stay so.
+func (g *deletionGuard) check(directory string) error {
+	if !g.isAccepted.Load() {
+		return nil
+	}
+	_, err := os.Stat(directory)
+	return err
 }
 
 // remakeDirectory creates a directory and its parents durably if somebody has deleted them.

@@ -166,6 +166,9 @@ func (b *bridge) perform(r request) (uint64, []byte, error) {
 	case "status":
 		status, err := b.status()
 		return 0, status, err
+	case "finish_repairs":
+		b.losses.finish()
+		return 0, nil, nil
 	case "shutdown":
 		b.close()
 		return 0, nil, b.raft.Shutdown().Error()

@@ -166,6 +166,8 @@ type snapshotStore struct {
 	stable raft.StableStore
 	newest atomic.Pointer[position]
 	stop   func(error)
+
+	deletion deletionGuard
 }
 
 func openSnapshots(directory string, stable raft.StableStore, logs io.Writer, stop func(error)) (*snapshotStore, error) {
@@ -197,6 +199,9 @@ func (s *snapshotStore) newestPosition() position {
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, transport raft.Transport,
 ) (raft.SnapshotSink, error) {
+	if err := s.deletion.check(s.path); err != nil {
+		return nil, err
+	}
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
 	if err != nil {
 		s.stop(fmt.Errorf("snapshot store: no snapshot can be begun: %w", err))

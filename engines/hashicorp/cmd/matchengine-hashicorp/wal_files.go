@@ -35,6 +35,8 @@ type walFiles struct {
 	disk types.VFS
 	meta *metaFile
 	open sync.Map // of *segmentFile, by path
+
+	deletion deletionGuard
 }
 
 // all begins with the database, so that a start after a crash in a repair knows which segments it needs.
@@ -61,6 +63,9 @@ func (w *walFiles) ListDir(directory string) ([]string, error) {
 
 // Create implements types.VFS.
 func (w *walFiles) Create(directory, name string, size uint64) (types.WritableFile, error) {
+	if err := w.deletion.check(directory); err != nil {
+		return nil, err
+	}
 	if err := remakeDirectory(directory); err != nil {
 		return nil, err
 	}

@@ -3,19 +3,27 @@
 Rules of this file.  A loss never stops the node, whose memory may hold the last copy of its state.  The search takes
 no lock, so that it delays no write.  It may therefore take a change by the node itself for a loss, and nothing is
 reported or repaired until a second search, with writes locked out, has found a loss too.
+
+Whoever stops a node may delete its directory at once.  So the watch ends with one last check as soon as the stop is
+requested, while a snapshot can still be taken.  That check leaves a deleted directory alone.
 """
 
 import asyncio
+import contextlib
 import logging
 import threading
+import time
 from typing import Final, Protocol
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import DataDirError, MatchEngineError
+from matchengine.replication.storage.data_dir import DataDir
 from matchengine.util.locks import Lock
 
 logger = logging.getLogger(__name__)
 
 INTERVAL_S = 1.0
+#: A deletion that has taken no further file for this long has ended.
+_SETTLE_S: Final = 0.25
 #: A deleted directory loses many files at once.
 _MAX_NAMED: Final = 4
 REMEDY: Final = (
@@ -37,10 +45,11 @@ class Repairable(Protocol):
 
 
 class LossWatch:
-    """Watches the ``files`` of node ``node_id``.  Whoever changes the files must hold :attr:`writing`."""
+    """Watches the ``files`` in ``data_dir`` of node ``node_id``.  Whoever changes them must hold :attr:`writing`."""
 
-    def __init__(self, node_id: str, files: Repairable) -> None:
+    def __init__(self, node_id: str, data_dir: DataDir, files: Repairable) -> None:
         self._node_id = node_id
+        self._data_dir = data_dir
         self._files = files
         self.writing = Lock()
         #: Cause and remedy of a loss that is not repaired yet; see ``EngineStatus.log_fault``.
@@ -56,11 +65,21 @@ class LossWatch:
     async def close(self, timeout_s: float = 10.0) -> bool:
         """End with a last check, the last chance for a repair; returns False if it takes longer than ``timeout_s``."""
         self._closing.set()
+        self._data_dir.accept_deletion()
         await asyncio.to_thread(self._thread.join, timeout_s)
         return not self._thread.is_alive()
 
     def check(self) -> None:
-        """Look for losses now, and repair them.  Thread-safe."""
+        """Look for losses now, and repair them.  Thread-safe.
+
+        After :meth:`close`, it only raises DataDirError for a deleted directory, in which no file may be created.
+        """
+        if not self._closing.is_set():
+            self._check()
+        elif self._data_dir.is_deleted:
+            raise DataDirError(f"{self._data_dir.path}: the directory was deleted while the node is stopping")
+
+    def _check(self) -> None:
         if not self.fault and not self._is_suspicious():
             return
         with self.writing:
@@ -71,8 +90,21 @@ class LossWatch:
 
     def _run(self) -> None:
         while not self._closing.wait(INTERVAL_S):
-            self.check()
-        self.check()
+            self._check()
+        self._wait_for_end_of_deletion()
+        if self._data_dir.is_deleted:
+            text = "node %(node)s is stopping, and does not write its deleted directory %(path)s again"
+            logger.warning(text, {"node": self._node_id, "path": self._data_dir.path})
+        else:
+            self._check()
+
+    def _wait_for_end_of_deletion(self) -> None:
+        """A directory that is half deleted looks like one that has lost some files."""
+        seen: list[str] = []
+        with contextlib.suppress(OSError):  # the check reports it
+            while not self._data_dir.is_deleted and (found := self._files.losses()) != seen:
+                seen = found
+                time.sleep(_SETTLE_S)
 
     def _is_suspicious(self) -> bool:
         try:

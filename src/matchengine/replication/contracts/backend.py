@@ -265,6 +265,10 @@ class Backend(Protocol):
         """Record the debt that was unknown, and count the vote in ``term`` as spent; or lower a known debt."""
         ...
 
+    def refuse_callers(self, addresses: frozenset[str]) -> None:
+        """Fail the Raft requests from exactly these addresses, also held ones, and report them with ``called_by``."""
+        ...
+
     @property
     def cluster_id(self) -> str:
         """The identity of the cluster as the data directory has it, or ``""``."""
@@ -281,6 +285,10 @@ class Backend(Protocol):
 
     def add_to(self, server: Any) -> None:
         """Add the Raft transport to the node's gRPC server, if the backend uses it."""
+        ...
+
+    async def finish_repairs(self) -> None:
+        """Before :meth:`stop`: repair lost files for the last time, unless the whole directory is deleted."""
         ...
 
     def stop(self, error: Exception) -> None:

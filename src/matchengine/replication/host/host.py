@@ -232,6 +232,7 @@ class Host:
         return self._closing
 
     async def _close(self, linger_s: float | None) -> None:
+        await self._release(self.group.finish_repairs())
         if self.group.is_leader and self._failure is None:
             with contextlib.suppress(MatchEngineError, TimeoutError):
                 timeout_s = 3 * catch_up_timeout_s(self.group)  # to find a successor, and for two attempts

@@ -1,7 +1,9 @@
-"""Refuses a change of members after which too few voters would be running.
+"""Refuses a change of members after which too few voters would work.
 
-A new configuration takes effect at once.  If a majority of its voters is not running, the leader steps down, and then
-no node can undo the change.
+A new configuration takes effect at once.  If a majority of its voters does not work, the leader steps down, and then
+no node can undo the change.  A voter works if it runs, is of this cluster, and knows its debt.  Of a voter that is
+being added, only the first is checked here: the leader compares the clusters later, and ``new_voter.py``
+awaits the debt.
 """
 
 import asyncio
@@ -13,13 +15,15 @@ import grpc
 from matchengine.errors import RefusedError
 from matchengine.replication.auth.identity import host_of
 from matchengine.replication.auth.probe import explain_silence
+from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.host.peer_calls import LocalMember
+from matchengine.replication.host.peer_reports import ask_report, explain_wait, is_still_asking
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeMembership
-from matchengine.replication.raft.types import Configuration, Server
+from matchengine.replication.raft.types import Configuration, Server, Term
 from matchengine.replication.transport.grpc_endpoints import peer_channel
 from matchengine.util.work_in_flight import wait_until_done
-from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 #: How long a change waits for its majority: a script may add a node that it has only just started.
@@ -28,8 +32,9 @@ _PAUSE_S: Final = 0.1
 
 
 async def require_majority(node: LocalMember, change: ChangeMembership) -> None:
-    """Wait until a majority of the voters after ``change`` has answered ``node``; RefusedError after ``WAIT_S``."""
-    present = (await node.status()).configuration
+    """Wait until a majority of the voters after ``change`` works for ``node``; RefusedError after ``WAIT_S``."""
+    own = await node.status()
+    present = own.configuration
     try:
         voters = _voters(changed(present, change))
     except ValueError:
@@ -37,7 +42,7 @@ async def require_majority(node: LocalMember, change: ChangeMembership) -> None:
     if not node.is_leader or voters == _voters(present):
         return
     absent = {server: "does not answer" for server in voters if server.id != node.config.id}
-    asking = [asyncio.create_task(_wait_for(node, server, absent)) for server in absent]
+    asking = [asyncio.create_task(_wait_for(node, own, server, absent)) for server in absent]
     majority = len(voters) // 2 + 1
     try:
         with contextlib.suppress(TimeoutError):
@@ -59,8 +64,8 @@ def _voters(configuration: Configuration) -> list[Server]:
     return [server for server in configuration.servers if configuration.is_voter(server.id)]
 
 
-async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]) -> None:
-    """Remove ``server`` from ``absent`` once it answers on the kind of connection that Raft uses."""
+async def _wait_for(node: LocalMember, own: EngineStatus, server: Server, absent: dict[Server, str]) -> None:
+    """Remove ``server`` from ``absent`` once it works, on the kind of connection that Raft uses."""
     async with peer_channel(server.address, node.tls, server.id) as channel:
         while True:
             try:
@@ -71,11 +76,25 @@ async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]
                 if channel.get_state() is grpc.ChannelConnectivity.READY:
                     break
             else:
-                if status.id == server.id:
+                if status.id != server.id:
+                    absent[server] = f"does not answer (node {status.id} is there)"
+                elif not own.configuration.is_voter(server.id):
                     break
-                absent[server] = f"does not answer (node {status.id} is there)"
+                elif status.cluster_id not in ("", node.cluster_id):
+                    absent[server] = f"does not answer (a node of cluster {status.cluster_id} is there)"
+                elif await _knows_debt(channel, server, status, own.term):
+                    break
+                else:
+                    absent[server] = await explain_wait(channel, own.configuration)
             await asyncio.sleep(_PAUSE_S)
         del absent[server]
+
+
+async def _knows_debt(channel: grpc.aio.Channel, server: Server, status: StatusResponse, term: Term) -> bool:
+    if status.term >= term:
+        return True
+    report = await ask_report(channel, server)
+    return report is not None and not is_still_asking(report, term)
 
 
 async def _explain(node: LocalMember, server: Server, why: str) -> str:

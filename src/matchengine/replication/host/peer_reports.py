@@ -5,8 +5,6 @@ moment than the last entry.  Our nodes answer with typed fields.  HashiCorp's no
 ``Stats``, and so have nodes of 0.11.0.  Only a program that is none of our nodes can count as unable to tell.
 """
 
-import asyncio
-import contextlib
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -16,7 +14,7 @@ import grpc
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.host.peer_calls import is_unimplemented
-from matchengine.replication.raft.recall import CANNOT_TELL, PeerReport
+from matchengine.replication.raft.recall import CANNOT_TELL, PeerReport, awaiting_text
 from matchengine.replication.raft.types import Configuration, Position, Server, Suffrage, Term
 from matchengine.replication.transport.pending import BROKEN, raise_if_cancelled
 from matchengine.v1.cluster_pb2 import SERVER_ROLE_SHUTDOWN, ClusterMember, NodeHistory, StatusRequest
@@ -28,9 +26,6 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 DEBT_KEY: Final = "has_debt"
 #: The key for the configuration before ``latest_configuration``, while that may not be committed.
 PREVIOUS_KEY: Final = "previous_configuration"
-#: How long to wait for a new voter to learn its debt: enough for two rounds of questions from a distant site.
-_RECALL_S: Final = 2.0
-_POLL_S: Final = 0.005
 #: Matches a server in ``latest_configuration``.
 _SERVER: Final = re.compile(r"\{Suffrage:(Voter|Nonvoter|Staging) ID:(.*?) Address:(\S*)\}", re.DOTALL)
 
@@ -50,19 +45,20 @@ async def ask_report(channel: grpc.aio.Channel, server: Server) -> PeerReport | 
     return None if report is CANNOT_TELL else report
 
 
-async def wait_until_recalled(channel: grpc.aio.Channel, server: Server, term: Term) -> None:
-    """Wait a moment for a new voter to learn its debt, and with it ``term``; return at once if it does not run.
+def is_still_asking(report: PeerReport, term: Term) -> bool:
+    """Whether the node has yet to learn its debt, and with it the leader's ``term``."""
+    return report.has_debt and report.term < term
 
-    Until then it cannot vote without hearing from the other voters, so losing one of three would stop the cluster.
-    """
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_RECALL_S):
-            while True:
-                report = await ask_report(channel, server)
-                is_still_asking = report is not None and report.has_debt and report.term < term
-                if not is_still_asking:
-                    return
-                await asyncio.sleep(_POLL_S)
+
+async def explain_wait(channel: grpc.aio.Channel, configuration: Configuration) -> str:
+    """Which calls do not get through, for a node that does not learn its debt; the text lacks its subject."""
+    try:
+        status = await ClusterStub(channel).Status(StatusRequest(), timeout=HANDSHAKE_S)
+    except BROKEN:
+        raise_if_cancelled()
+        return "does not answer any more"
+    awaited = {server.id: server.address for server in configuration.servers if server.id in status.awaited_voters}
+    return awaiting_text(awaited) if awaited else "has no data, and gets no Raft call from the leader"
 
 
 # --- typed fields --------------------------------------------------------------------------

@@ -35,6 +35,7 @@ class Recalling:
             has_leader=lambda: bool(node.leader_id),
             ask=self._start_question,
             owe=lambda found: node.backend.owe(found.debt, found.term),
+            refuse=self._refuse,
             on_stall=self._log_wait,
         )
         self._questions: dict[Server, asyncio.Task[None]] = {}
@@ -64,6 +65,12 @@ class Recalling:
             self._loop.stop()
             for question in self._questions.values():
                 question.cancel()
+
+    def _refuse(self, addresses: frozenset[str]) -> None:
+        self._node.backend.refuse_callers(addresses)
+        if addresses:
+            text = "node %(node)s refuses the nodes at %(others)s, which call it but do not list it as a member"
+            logger.warning(text, {"node": self._node.config.id, "others": ", ".join(sorted(addresses))})
 
     def _start_question(self, server: Server, done: OnReport) -> None:
         self._questions[server] = asyncio.create_task(self._ask(server, done))

@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 
 from matchengine.replication.raft.core import Core
-from matchengine.replication.raft.messages import Recalled, Received
+from matchengine.replication.raft.messages import Recalled, Received, StrangersNamed
 from matchengine.replication.raft.types import NO_DEBT, SPENT_VOTE, UNKNOWN_DEBT, Position, Restored
 
 #: For how many election timeouts a call is held.  A leader waits as long for a server that it has added.
@@ -38,11 +38,13 @@ def in_doubt(restored: Restored) -> Restored:
 class Debt:
     """Records, lowers and ends the debt of ``core``, and holds the calls that arrive before it is known."""
 
-    __slots__ = ("_core", "_held", "_write", "holds_calls")
+    __slots__ = ("_core", "_held", "_write", "holds_calls", "strangers")
 
     def __init__(self, core: Core) -> None:
         self._core = core
         self.holds_calls = core.debt == UNKNOWN_DEBT
+        #: The addresses whose calls fail.  Without its cluster's identity, a server has no other defence against them.
+        self.strangers = frozenset[str]()
         #: The calls with their ticks of arrival.  A refusal would make a leader that adds this server back off.
         self._held: deque[tuple[int, Received]] = deque()
         #: The number of the write that first has the debt; 0 while the debt is unknown.
@@ -51,6 +53,10 @@ class Debt:
     def hold(self, call: Received) -> None:
         """Keep ``call`` for :meth:`written`."""
         self._held.append((self._core.now, call))
+
+    def strangers_named(self, event: StrangersNamed) -> None:
+        """Replace :attr:`strangers`."""
+        self.strangers = event.addresses
 
     def recalled(self, event: Recalled) -> None:
         """Record the debt, or lower it: a witness may have lost its last entries in a crash since it reported them."""

@@ -184,6 +184,21 @@ class Recalled(msgspec.Struct, frozen=True, gc=False):
     term: Term
 
 
+class StrangersNamed(msgspec.Struct, frozen=True, gc=False):
+    """From now on, exactly the callers at these addresses are taken to be of other clusters; see ``recall.py``."""
+
+    addresses: frozenset[str]
+
+
 type Event = (
-    Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken | SnapshotFailed | Recalled
+    Received
+    | Answered
+    | Unanswered
+    | Written
+    | Applied
+    | SnapshotReceived
+    | SnapshotTaken
+    | SnapshotFailed
+    | Recalled
+    | StrangersNamed
 )

@@ -33,6 +33,7 @@ from matchengine.replication.raft.messages import (
     SnapshotFailed,
     SnapshotReceived,
     SnapshotTaken,
+    StrangersNamed,
     TimeoutNow,
     TimeoutNowResponse,
     Unanswered,
@@ -103,6 +104,7 @@ class Raft:
                 _handler(SnapshotTaken, self._snapshot_taken),
                 _handler(SnapshotFailed, self._snapshot_failed),
                 _handler(Recalled, self._debt.recalled),
+                _handler(StrangersNamed, self._debt.strangers_named),
             )
         )
 
@@ -258,6 +260,9 @@ class Raft:
             return
         if self._debt.holds_calls:
             self._debt.hold(event)
+            return
+        if event.sender_address in self._debt.strangers:
+            self._core.outbox.fail(event.token, f"{self._core.id} is not a member of the caller's cluster")
             return
         match request:
             case AppendEntries():

@@ -8,10 +8,14 @@ covers each election that was won with its vote, and their best log covers each 
 
 For a server that is being added, the other voters are the old configuration, whose majority the change needs anyway.
 
+A caller may be of another cluster, in which this server's address once belonged to a member.  So a report is believed
+only if it lists this server, or if a believed report has listed its sender, whose log may be behind.
+
 Rules of this file.  A report counts only if it was asked for after the server's start.  The voters and the debt come
 from the same report: a majority of a newer configuration may lack an entry that an older one has committed.
 """
 
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -41,9 +45,20 @@ class PeerReport(msgspec.Struct, frozen=True):
         """Whether the server remembers what it has promised.  One without history may have lost its disk as well."""
         return self.last > _FOUNDING_ENTRY and not self.has_debt
 
+    @property
+    def members(self) -> tuple[Server, ...]:
+        """The servers of both configurations; of one that is in both, the latest comes last."""
+        return (*self.previous.servers, *self.configuration.servers)
+
 
 #: Stands for the report of a program that offers no way to ask it.  To wait for such a report would be to wait forever.
 CANNOT_TELL: Final = PeerReport(0, Position(0, 0), Configuration())
+
+
+def awaiting_text(addresses: Mapping[ServerId, str]) -> str:
+    """What to tell an operator about a server that awaits the voters at these addresses; the text lacks its subject."""
+    voters = ", ".join(f"{voter} at {address}" for voter, address in addresses.items())
+    return f"has no data, so it has to ask the voters first, and its calls to {voters} get no answer"
 
 
 class Recall:
@@ -52,6 +67,12 @@ class Recall:
     def __init__(self, own_id: ServerId) -> None:
         self._own_id = own_id
         self._reports: dict[ServerId, PeerReport] = {}
+        #: The reports of servers that are not known to be of this cluster.
+        self._doubted: dict[ServerId, PeerReport] = {}
+        #: The servers that are known to be of this cluster, by id, and by address for those that announce no id.
+        self._fellows = {own_id}
+        #: Who has last called from each address.
+        self._callers: dict[str, ServerId] = {}
         #: Whom to ask: the callers, and the voters that the reports name.
         self.servers: dict[ServerId, Server] = {}
         #: Whether any report has shown that the cluster is past its founding.
@@ -69,25 +90,46 @@ class Recall:
         """Ask ``caller`` from now on, at the address that it has announced.  An empty server knows nobody else."""
         if caller.id != self._own_id:
             self.servers[caller.id] = caller
+            self._callers[caller.address] = caller.id
 
     def heard(self, peer: ServerId, report: PeerReport) -> None:
         """Take the newest report of ``peer``."""
-        self._reports[peer] = report
-        self.has_seen_history |= report.last > _FOUNDING_ENTRY
+        self._doubted[peer] = report
+        while believed := [each for each, told in self._doubted.items() if self._is_of_own_cluster(each, told)]:
+            for each in believed:
+                self._believe(each, self._doubted.pop(each))
         for voter in self._other_voters():
             is_reached = voter.id in self._reports and voter.id in self.servers
             if not is_reached:
                 self.servers[voter.id] = voter
 
+    def _is_of_own_cluster(self, peer: ServerId, report: PeerReport) -> bool:
+        lists_this_server = any(member.id == self._own_id for member in report.members)
+        return lists_this_server or peer in self._fellows or report is CANNOT_TELL
+
+    def _believe(self, peer: ServerId, report: PeerReport) -> None:
+        self._reports[peer] = report
+        self.has_seen_history |= report.last > _FOUNDING_ENTRY
+        self._fellows.add(peer)
+        for member in report.members:
+            self._fellows |= {member.id, member.address}
+
     def missed(self, peer: ServerId) -> None:
         """Forget the report of a peer that no longer answers, because its last entries may be gone for good."""
         self._reports.pop(peer, None)
+        self._doubted.pop(peer, None)
+
+    @property
+    def strangers(self) -> frozenset[str]:
+        """The addresses of the callers that are not known to be of this cluster."""
+        return frozenset(address for address, caller in self._callers.items() if caller not in self._fellows)
 
     @property
     def awaited(self) -> tuple[ServerId, ...]:
-        """The other voters whose reports are missing; the callers, as long as no report names any voters."""
+        """The other voters whose reports are missing; the silent callers, as long as no report names any voters."""
         knows_voters = bool(self._best().configuration.servers)
-        needed = self._other_voters() if knows_voters else self.servers.values()
+        possible_voters = [server for server in self.servers.values() if server.id not in self._doubted]
+        needed = self._other_voters() if knows_voters else possible_voters
         return tuple(server.id for server in needed if server.id not in self._reports)
 
     @property
@@ -130,7 +172,5 @@ class Recall:
         return max(self._reports.values(), key=lambda report: report.last, default=CANNOT_TELL)
 
     def _other_voters(self) -> list[Server]:
-        best = self._best()
-        servers = (*best.previous.servers, *best.configuration.servers)
-        voters = {each.id: each for each in servers if each.suffrage is Suffrage.VOTER}
+        voters = {each.id: each for each in self._best().members if each.suffrage is Suffrage.VOTER}
         return [voter for voter in voters.values() if voter.id != self._own_id]

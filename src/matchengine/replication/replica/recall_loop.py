@@ -21,6 +21,8 @@ class RecallLoop:
     """Asks the other members for as long as ``debt()`` is one, and passes each lower debt that it finds to ``owe``.
 
     ``ask(server, done)`` requests one report, and must call ``done`` exactly once, later, even on failure.
+    ``refuse(addresses)`` names the callers whose calls must fail: those that are not known to be of this cluster when
+    the debt is first found.  Each is asked again when it calls, because its cluster may be this one after all.
     ``on_stall`` is called at each round of questions once voters have been awaited for ``STALL_S``.
     """
 
@@ -33,6 +35,7 @@ class RecallLoop:
         has_leader: Callable[[], bool],
         ask: Callable[[Server, OnReport], None],
         owe: Callable[[Recalled], None],
+        refuse: Callable[[frozenset[str]], None],
         on_stall: Callable[[], None] = lambda: None,
     ) -> None:
         self._scheduler = scheduler
@@ -40,7 +43,9 @@ class RecallLoop:
         self._has_leader = has_leader
         self._ask = ask
         self._owe = owe
+        self._refuse = refuse
         self._on_stall = on_stall
+        self._refused = frozenset[str]()
         self._recall = Recall(own_id)
         self._is_running = False
         #: Everyone who was asked, and whether that question is still in flight.
@@ -73,7 +78,10 @@ class RecallLoop:
 
     def called_by(self, caller: Server) -> None:
         """Add a peer that has sent a Raft request to the servers to ask."""
-        if self._debt() != NO_DEBT:
+        if self._is_running and caller.address in self._refused:
+            self._recall.called_by(caller)
+            self._ask_once(caller)
+        elif self._debt() != NO_DEBT:
             self._recall.called_by(caller)
             self._next_round()
 
@@ -98,9 +106,12 @@ class RecallLoop:
 
     def _ask_all(self) -> None:
         for server in self._recall.servers.values():
-            if not self._is_in_flight.get(server):
-                self._is_in_flight[server] = True
-                self._ask(server, partial(self._answered, server))
+            self._ask_once(server)
+
+    def _ask_once(self, server: Server) -> None:
+        if not self._is_in_flight.get(server):
+            self._is_in_flight[server] = True
+            self._ask(server, partial(self._answered, server))
 
     def _answered(self, server: Server, report: PeerReport | None) -> None:
         if not self._is_running:
@@ -117,6 +128,13 @@ class RecallLoop:
 
     def _conclude(self) -> None:
         found = self._recall.conclusion()
+        strangers = self._recall.strangers
+        # Before the debt, which lets the held calls through.
+        ends_hold = found is not None and self._debt() == UNKNOWN_DEBT
+        refused = strangers if ends_hold else strangers & self._refused
+        if refused != self._refused:
+            self._refused = refused
+            self._refuse(refused)
         if found is not None and found.debt < self._debt():
             self._owe(found)
 

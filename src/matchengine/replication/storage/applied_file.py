@@ -56,6 +56,8 @@ def write_applied(data_dir: DataDir, outline: Sequence[AppliedEntry]) -> None:
     record = checked + _CHECKSUM.pack(extend(0, checked))
     fs = data_dir.fs
     path = data_dir.path / _NAME
+    if data_dir.is_deleted:
+        return  # the next start would refuse a directory with only this file
     if not fs.exists(path):
         replace_file(fs, path, record)
         return

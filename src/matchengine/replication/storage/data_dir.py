@@ -18,6 +18,8 @@ from matchengine.replication.storage.files import (
     FileSystem,
     NotRegularError,
     advice,
+    allow_remaking,
+    forbid_remaking,
     make_directory,
     read_file,
     remake_directory,
@@ -187,6 +189,15 @@ class DataDir:
                 replace_file(self.fs, _node_file(self.path), _encode(self._owner))
             self.fs.fsync_dir(self.path)
 
+    @property
+    def is_deleted(self) -> bool:
+        """Whether the directory is gone or was emptied, as opposed to having lost single files.  Thread-safe."""
+        return not self.fs.exists(_node_file(self.path)) and not self.fs.exists(_lock_file(self.path))
+
+    def accept_deletion(self) -> None:
+        """From now on, let a write fail rather than bring the directory back after its deletion."""
+        forbid_remaking(self.path, lambda: self.is_deleted)
+
     def _node_file_losses(self) -> list[str]:
         return find_loss(self.fs, _node_file(self.path), lambda _: self._found_owner() == self._owner)
 
@@ -228,6 +239,7 @@ class DataDir:
         """Release the lock."""
         with self._writing:
             if self._lock is not None:
+                allow_remaking(self.path)
                 self.fs.close(self._lock)
                 self._lock = None
 

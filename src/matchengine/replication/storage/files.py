@@ -23,6 +23,8 @@ from matchengine.util.durable_files import rename_file
 from matchengine.util.locks import Lock
 
 TEMPORARY_SUFFIX = ".tmp"
+#: By data directory of a stopping node.  A state machine writes files there too, and knows only the path.
+_deletion_checks: Final[dict[Path, Callable[[], bool]]] = {}
 
 
 class FileSystem(Protocol):
@@ -318,9 +320,24 @@ def make_directory(fs: FileSystem, path: Path) -> None:
 
 
 def remake_directory(fs: FileSystem, path: Path) -> None:
-    """Create ``path`` again if somebody has deleted it while the node runs."""
-    if not fs.exists(path):
-        make_directory(fs, path)
+    """Create ``path`` again if somebody has deleted it while the node runs; see :func:`forbid_remaking`."""
+    if fs.exists(path):
+        return
+    for level in (path, *path.parents):
+        is_deleted = _deletion_checks.get(level)
+        if is_deleted is not None and is_deleted():
+            raise FileNotFoundError(errno.ENOENT, "the directory was deleted while the node is stopping", str(level))
+    make_directory(fs, path)
+
+
+def forbid_remaking(directory: Path, is_deleted: Callable[[], bool]) -> None:
+    """Make :func:`remake_directory` raise OSError for ``directory`` and all below it, whenever ``is_deleted()``."""
+    _deletion_checks[directory] = is_deleted
+
+
+def allow_remaking(directory: Path) -> None:
+    """End the effect of :func:`forbid_remaking`."""
+    _deletion_checks.pop(directory, None)
 
 
 def temporary_path(path: Path) -> Path:

@@ -3,13 +3,14 @@
 from collections.abc import Collection
 
 from matchengine.replication.raft.raft import bootstrap
-from matchengine.replication.raft.types import Configuration, Restored, Server, ServerId, Suffrage
+from matchengine.replication.raft.types import UNKNOWN_DEBT, Configuration, Restored, Server, ServerId, Suffrage
 from matchengine.testing.simulator.checkers import Checkers
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.rules import RULES
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
+from matchengine.testing.simulator.strangers import Stranger
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.workloads import Workload
 
@@ -49,6 +50,13 @@ class Cluster(Context):
         """Start all nodes."""
         for host in self.hosts.values():
             host.start()
+
+    def started(self, server: ServerId) -> None:
+        """See :class:`Context`; in some clusters, a node of another cluster calls a server that starts empty."""
+        super().started(server)
+        process = self.hosts[server].process
+        if self.has_strangers and process is not None and process.core.debt == UNKNOWN_DEBT:
+            Stranger(self.network, process).begin()
 
     def new_host(self, address: str = "") -> SimulatedHost:
         """Add a machine with an empty disk that belongs to no cluster, at a new address unless one is given."""

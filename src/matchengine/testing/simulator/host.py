@@ -12,7 +12,7 @@ from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Restored
 from matchengine.replication.storage.storage import open_storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
-from matchengine.testing.simulator.context import Context, Moment
+from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import CLEAR_STOP
 from matchengine.testing.simulator.services import ServiceNetwork, SimulatedServices
 from matchengine.testing.simulator.simulated_disk import SimulatedDisk
@@ -123,7 +123,7 @@ class SimulatedHost:
         else:
             self.services = process.services = SimulatedServices(process, self._network)
             self._context.note(self.id, "starts")
-            self._context.traps.comes(Moment.STARTED, self.id)
+            self._context.started(self.id)
 
     def _meet_old_files(self) -> None:
         """If the last version was an older one, give the files the form in which it has written them.

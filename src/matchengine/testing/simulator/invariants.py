@@ -33,6 +33,7 @@ NEXT_NODE: Final = "the next node"
 TIMEOUTS: Final = "timeouts of reads"
 STATED_CAUSE: Final = "errors name their cause"
 GAPS: Final = "gaps are final"
+OWN_CLUSTER: Final = "own cluster"
 #: No rule that could be left out: whatever raised an error is at fault, and the run cannot go on.
 UNEXPECTED: Final = "unexpected error"
 

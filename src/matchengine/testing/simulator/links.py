@@ -2,6 +2,7 @@
 
 from typing import Final, NamedTuple
 
+from matchengine.replication.raft.recall import PeerReport
 from matchengine.replication.raft.types import ServerId
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import SimulatedHost
@@ -26,6 +27,8 @@ class Links:
         self.wide_area: WideArea | None = None
         self.hosts: dict[ServerId, SimulatedHost] = {}
         self._by_address: dict[str, SimulatedHost] = {}
+        #: What the nodes of other clusters report, by address.
+        self.reports_of_strangers: dict[str, PeerReport] = {}
         self._breaks = context.stream("breaks")
         self._chance = context.stream("network")
 

@@ -29,6 +29,9 @@ class ReportCall:
     def begin(self) -> None:
         """Send the question."""
         self._timeline.after(_TIMEOUT_US, self._sender.enter, self._settle, None)
+        if (foreign := self._links.reports_of_strangers.get(self._to.address)) is not None:
+            self._return(self._to.id, foreign)
+            return
         host = self._links.host_at(self._to.address)
         if host is not None and not self._links.is_lost(self._sender.id, host.id):
             self._timeline.after(self._links.latency(self._sender.id, host.id), self._arrive)

@@ -16,7 +16,7 @@ from matchengine.errors import StoppedError, StorageError
 from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.debt import in_doubt
-from matchengine.replication.raft.messages import Request, Response
+from matchengine.replication.raft.messages import Request, Response, StrangersNamed
 from matchengine.replication.raft.ready import SoftState, Write
 from matchengine.replication.raft.recall import PeerReport
 from matchengine.replication.raft.settings import RaftConfig
@@ -271,6 +271,7 @@ class SimulatedProcess:
             has_leader=lambda: bool(self.replica.soft_state.leader_id),
             ask=partial(self._network.ask_report, self),
             owe=self.replica.step,
+            refuse=lambda addresses: self.replica.step(StrangersNamed(addresses)),
         )
         context.timeline.after(0, self.enter, lambda: self.recalling.begin(self.core.membership.latest))
         self.storage.watch(self._storage_failed)

@@ -14,7 +14,7 @@ from matchengine.errors import EngineError
 from matchengine.replication.raft.types import Entry, EntryType, Server
 from matchengine.util.decoded_types import prepared
 
-VERSION: Final = 6
+VERSION: Final = 7
 MAX_FRAME: Final = 64 * 1024 * 1024
 CHUNK_BYTES: Final = 256 * 1024
 HEAD: Final = Struct("<IB")
@@ -38,17 +38,18 @@ class FrameKind(IntEnum):
     FAILURE = 8  # text: why the sender stops; the node sends it too
     PING = 9  # u64 number; the next one follows its PONG
     DEBT = 10  # JSON of term and index, or nothing while it is unknown; before READY, and after each change
-    CALLED = 11  # JSON of id and address: a peer has called a node in debt, or a lone founder
+    CALLED = 11  # JSON of id and address: a peer has called a node in debt or a lone founder, or is refused
     CONTRADICTED = 12  # text: how a leader's log differs from what the node has applied
     VET = 13  # JSON of a number and a leader, whose snapshot waits for VETTED
     WELCOME = 16  # JSON of Hello
     APPLIED = 17  # u64 index; the next ENTRIES, at most 64, wait for it
     CAPTURED = 18  # u64 number: the state is frozen
     PROPOSE = 19  # u64 id, i64 stamp in ns, u32 length of data, data, extensions
-    REQUEST = 20  # u64 id, JSON: barrier, await, change, transfer, snapshot, status or shutdown
+    REQUEST = 20  # u64 id, JSON: barrier, await, change, transfer, snapshot, status, finish_repairs or shutdown
     PONG = 21  # u64 number
     OWE = 22  # JSON of a debt, and of the term in which the vote is spent
     VETTED = 23  # u64 number: the snapshot may replace the state
+    REFUSE = 24  # JSON list of the addresses whose requests to Raft fail from now on
     CHUNK = 32  # bytes of a snapshot, in either direction
     END = 33  # u64 number of those bytes
     DONE = 34  # the receiver has stored them
@@ -126,6 +127,7 @@ class BridgeOperation(StrEnum):
     TRANSFER = "transfer"
     SNAPSHOT = "snapshot"
     STATUS = "status"
+    FINISH_REPAIRS = "finish_repairs"
     SHUTDOWN = "shutdown"
 
 

@@ -36,6 +36,10 @@ class BridgeGate:
         body = msgspec.json.encode({"debt": _Debt(debt.term, debt.index), "term": term})
         self._send(frame(FrameKind.OWE, body))
 
+    def refuse_callers(self, addresses: frozenset[str]) -> None:
+        """Have the Raft process fail the requests from exactly these addresses."""
+        self._send(frame(FrameKind.REFUSE, msgspec.json.encode(sorted(addresses))))
+
     def take(self, kind: FrameKind, body: bytes) -> None:
         """Handle one of the :data:`GATE_FRAMES`."""
         if kind is FrameKind.DEBT:

@@ -193,7 +193,7 @@ class HashicorpBackend:
         )
         self._link.start(command, self._data_dir.lock)
         own_files = OwnFiles(self._data_dir, directory / "bridge", self._sockets.repair_soon)
-        self._loss_watch = LossWatch(self._config.id, own_files)
+        self._loss_watch = LossWatch(self._config.id, self._data_dir, own_files)
         self._loss_watch.start()
 
     def _make_applier(self, worker: WorkerThread) -> Applier:
@@ -235,6 +235,11 @@ class HashicorpBackend:
         if self._stopped is None:
             self._gate.owe(debt, term)
 
+    def refuse_callers(self, addresses: frozenset[str]) -> None:
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
+        if self._stopped is None:
+            self._gate.refuse_callers(addresses)
+
     @property
     def cluster_id(self) -> str:
         """See :class:`matchengine.replication.contracts.backend.Backend`."""
@@ -251,6 +256,15 @@ class HashicorpBackend:
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Do nothing: peers connect to the Raft process."""
+
+    async def finish_repairs(self) -> None:
+        """See :class:`matchengine.replication.contracts.backend.Backend`."""
+        # First, because the last repair of the Raft process needs node.json, and its snapshot the bridge's socket.
+        await self._loss_watch.close()
+        if self._stopped is None:
+            finished = asyncio.Event()
+            self._requests.send(BridgeRequest(BridgeOperation.FINISH_REPAIRS), lambda _: finished.set())
+            await finished.wait()
 
     def stop(self, error: Exception) -> None:
         """Shut Raft down; its process forwards calls to the services until :meth:`close`."""
@@ -270,7 +284,6 @@ class HashicorpBackend:
 
     async def close(self) -> None:
         """End the Raft process, then unlock the directory."""
-        # First, because the last repair of the Raft process needs node.json.
         await self._loss_watch.close()
         await self._link.close()
         self._kept.close()

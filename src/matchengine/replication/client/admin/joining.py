@@ -14,6 +14,7 @@ import grpc
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.replication.client.admin.operations import Admin
 from matchengine.replication.client.admin.probing import go_duration_ms
+from matchengine.replication.raft.recall import awaiting_text
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 
 #: Joining fails if no leader has reached the node for this long.  A snapshot may take longer, as heartbeats continue.
@@ -107,13 +108,18 @@ class Joining:
             if silence_ms is not None and silence_ms < TIMEOUT_S * 1000:
                 heard = self._clock()
             elif self._clock() - heard >= TIMEOUT_S:
-                raise RefusedError(self._trouble(does_answer=bool(stats)))
+                raise RefusedError(await self._trouble(does_answer=bool(stats)))
             self._report(f"{self._id} has executed {applied:,} of {target:,} entries")
             await asyncio.sleep(_PAUSE_S)
 
-    def _trouble(self, *, does_answer: bool) -> str:
+    async def _trouble(self, *, does_answer: bool) -> str:
         if not does_answer:
             return f"{self._id} does not answer at {self._address} any more"
+        status = await self._admin.try_status(self._address)
+        awaited_ids = () if status is None else status.awaited_voters
+        awaited = {member.id: member.address for member in self._members.values() if member.id in awaited_ids}
+        if awaited:
+            return f"{self._id} {awaiting_text(awaited)}"
         return f"{self._id} hears nothing from the leader at {self._leader}, which has to reach it at {self._address}"
 
     async def _committed(self) -> int:
