@@ -131,7 +131,7 @@ class Cluster:
             await asyncio.Event().wait()
         return pb.ExecuteResponse(results=results)
 
-    async def execute(self, request):
+    async def execute(self, request, answer_by_s):
         """As ``OwnCommands.execute`` of the follower, once it leads."""
         return self._execute(request)
 

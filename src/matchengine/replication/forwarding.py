@@ -140,12 +140,10 @@ class Forwarder:
             queue.batcher.add(call)
             return await call.future
         call.is_sent = True
-        left_s = answer_by_s(latest_s, TIMEOUT_S) - asyncio.get_running_loop().time()
-        by_s = self._node.group.commands.turns.answer_by_s(left_s)
         async with asyncio.timeout(None) as limit:
             watchdog = _Watchdog(call, limit)
             try:
-                return await self._commands.execute(request, answer_by_s=by_s)
+                return await self._commands.execute(request, answer_by_s=answer_by_s(latest_s, TIMEOUT_S))
             finally:
                 watchdog.timer.cancel()
 

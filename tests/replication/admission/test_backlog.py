@@ -44,3 +44,20 @@ async def test_a_call_without_its_request_delays_one_group_only():
     has_come = next_call(backlog)
     await turns(module._TURNS + 1)
     assert has_come.done()
+
+
+@pytest.mark.parametrize(("call_s", "calls_in_pause"), [(0, 30), (0.001, 10)])
+async def test_a_pause_lasts_while_calls_arrive_but_not_for_ever(monkeypatch, call_s, calls_in_pause):
+    backlog = Backlog()
+    resumed = asyncio.Event()
+    monkeypatch.setattr("matchengine.replication.admission.backlog.perf_counter", lambda: backlog.arrived * call_s)
+
+    def await_next_call(done):
+        has_call_come = backlog.arrived < 30
+        backlog.arrived += has_call_come
+        done(has_call_come)
+
+    backlog.await_next_call = await_next_call
+    backlog.after_pause(0.001, resumed.set)
+    await resumed.wait()
+    assert backlog.arrived == calls_in_pause

@@ -148,3 +148,20 @@ async def test_the_explanation_of_a_failed_search_ends_when_there_is_a_leader(no
     nodes.elect("b")
     await passes(BOUND_S / 2)
     assert str(explaining.result()).startswith("the leader at b answered only after the timeout")
+
+
+async def test_a_leader_that_is_slow_but_answers_causes_no_further_questions():
+    loop = asyncio.get_running_loop()
+    channels = StallingNodes()
+    channels.try_status = Mock(wraps=channels.try_status)
+    calls = Calls(KnownNodes(ADDRESSES, channels), TIMEOUT_S, lambda: ADDRESSES, Mock())
+    calls._terms["a"] = channels.term
+    await loop.runs(calls.while_leading("a", loop.takes(3)))
+    assert channels.try_status.called
+    channels.try_status.reset_mock()
+    await loop.runs(calls.while_leading("a", loop.takes(5)))
+    assert not channels.try_status.called
+    for _ in range(10):
+        await calls.while_leading("a", asyncio.sleep(0))
+    await loop.runs(calls.while_leading("a", loop.takes(BOUND_S)))
+    assert channels.try_status.called

@@ -33,7 +33,7 @@ from matchengine.testing.simulator.session_rules import OwnAnswers
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
-from matchengine.venue.client import request_ids
+from matchengine.venue.client import order_wire, request_ids
 from matchengine.venue.server import id_admission, order_entry
 
 RECENT_REQUESTS = 12
@@ -81,6 +81,8 @@ def clients_with_ids(monkeypatch):
         monkeypatch.setattr(own_session, "draw_session_id", lambda: chance.randrange(1, MAX_SESSION_ID))
         monkeypatch.setattr(request_ids, "token_bytes", lambda size: chance.randrange(0, 2**60).to_bytes(size))
         monkeypatch.setattr(request_ids, "time", SimpleNamespace(monotonic_ns=lambda: 1000 * world.timeline.now))
+        # A simulated stream also writes outside the loop.
+        monkeypatch.setattr(order_wire, "asyncio", SimpleNamespace(get_running_loop=lambda: loop))
         world.id_nodes = {}
         recent = deque(maxlen=RECENT_REQUESTS)
         world.clients += [world.workload.client(world, loop, recent, world.client_count + each) for each in (1, 2)]

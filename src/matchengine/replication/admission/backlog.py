@@ -7,12 +7,15 @@ empty, each call begins within a few iterations of the previous one.
 
 import asyncio
 from collections.abc import Callable
+from time import perf_counter
 from typing import Final
 
 #: The number of event loop iterations within which gRPC begins a queued call.
 _TURNS: Final = 8
 #: How long a group commit waits for the request of a call that has begun.
 _REQUEST_S: Final = 0.004
+#: A pause is a tenth of the work before it, so commands keep at least half of the time.
+_MAX_PAUSE_FACTOR: Final = 10
 
 
 class Backlog:
@@ -41,6 +44,22 @@ class Backlog:
     def await_next_call(self, done: Callable[[bool], None]) -> None:
         """See :class:`ingress.contracts.CallBacklog`."""
         self._look(done, self.arrived, _TURNS)
+
+    def after_pause(self, pause_s: float, resume: Callable[[], None]) -> None:
+        """Call ``resume()`` after the pause, which lasts longer while calls are queued.
+
+        A call that is queued in gRPC uses up its time unseen, and cannot be refused before it has arrived.
+        """
+        # Not the loop's clock, which may stand still during a turn.
+        latest_s = perf_counter() + _MAX_PAUSE_FACTOR * pause_s
+
+        def look(has_call_come: bool) -> None:
+            if has_call_come and perf_counter() < latest_s:
+                self.await_next_call(look)
+            else:
+                resume()
+
+        asyncio.get_running_loop().call_later(pause_s, look, True)
 
     def _look(self, done: Callable[[bool], None], arrived: int, turns: int) -> None:
         loop = asyncio.get_running_loop()

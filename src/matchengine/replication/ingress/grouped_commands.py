@@ -105,14 +105,17 @@ class GroupedCommands:
 
         If the node is too busy to answer by ``answer_by_s``, a stand-in is replicated instead.
         """
-        size_bytes = len(command.payload)
+        turns = self.turns
+        units = turns.cost.units_of(len(command.payload))
+        has_options = command.acknowledged >= TABLED
         # A command with a deadline is stamped only when its turn has come, so that an overload makes it late.
-        can_expire = answer_by_s < inf or command.acknowledged >= TABLED
-        if self.turns.must_wait(size_bytes, can_expire=can_expire):
+        if turns.must_wait(units, can_expire=has_options or answer_by_s < inf):
             decide = partial(self._decide, command, done)
-            self.turns.join(Waiting(command.session_id, command.sequence, size_bytes, answer_by_s, decide))
-        else:
+            turns.join(Waiting(command.session_id, command.sequence, len(command.payload), answer_by_s, decide))
+        elif has_options:
             self.propose_now(command, done)
+        else:
+            self._pack(self._checked(command), done, units)  # fast path: no deadline to watch, and nobody waits
 
     def _decide(self, command: SessionCommand, done: Done, verdict: Verdict) -> None:
         if verdict is Verdict.GO:

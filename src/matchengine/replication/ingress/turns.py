@@ -68,11 +68,11 @@ class Turns:
         """When a command that arrives now with this remaining time needs its answer."""
         return self._now_s() + left_s if isfinite(left_s) else inf
 
-    def must_wait(self, size_bytes: int, *, can_expire: bool) -> bool:
+    def must_wait(self, units: int, *, can_expire: bool) -> bool:
         """Whether a command has to :meth:`join`.  One that cannot expire waits only so as not to starve others."""
         if self.lines:
             return True
-        return can_expire and (self.units_ahead + self.cost.units_of(size_bytes)) * self.cost.mean_s > LOG_WORK_S
+        return can_expire and (self.units_ahead + units) * self.cost.mean_s > LOG_WORK_S
 
     def join(self, waiting: Waiting) -> None:
         """Let a command wait for its turn, which may come at once."""

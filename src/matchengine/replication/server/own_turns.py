@@ -26,10 +26,10 @@ class OwnTurns:
     async def wait(self, size_bytes: int, answer_by_s: float) -> None:
         """Return when a command may be proposed; raises OverloadError if its answer would come too late."""
         turns = self._node.group.commands.turns
-        if not (self._woken or turns.must_wait(size_bytes, can_expire=answer_by_s < inf)):
+        units = turns.cost.units_of(size_bytes)
+        if not (self._woken or turns.must_wait(units, can_expire=answer_by_s < inf)):
             return
         loop = asyncio.get_running_loop()
-        units = turns.cost.units_of(size_bytes)
         decided: asyncio.Future[Verdict] = loop.create_future()
         turns.join(Waiting(CLIENT.get(), 0, size_bytes, answer_by_s, partial(self._decide, decided, units)))
         try:

@@ -58,9 +58,9 @@ class CommandCosts:
         self._recent: dict[int, float] = {}
         self._earlier: dict[int, float] = {}
 
-    def add(self, session: int, took_s: float) -> None:
+    def add(self, session: int, took_s: float, now_s: float) -> None:
         """Record the cost of a command that has just finished."""
-        cost_s = self._cost_s(session, self.now_s())
+        cost_s = self._cost_s(session, now_s)
         self._recent[session] = cost_s + (took_s - cost_s) * _WEIGHT
 
     def cost_of(self, session: int) -> CommandCost:

@@ -32,7 +32,8 @@ class WorkCost:
         self._units = 0
         self._earlier_s = 0.0
         self._last_s = 0.0
-        self._ended_s = 0.0
+        #: When the last command has finished.
+        self.ended_s = 0.0
 
     def units_of(self, size_bytes: int) -> int:
         """The work in a command of this size."""
@@ -40,10 +41,10 @@ class WorkCost:
 
     def add(self, size_bytes: int, began_s: float) -> float:
         """Record a command that began at ``began_s`` and has just finished; returns how long it took."""
-        units = self.units_of(size_bytes)
-        self._ended_s = self.now_s()
+        units = self.units_of(size_bytes) if self._is_by_size else 1  # to save a call for each command
+        self.ended_s = self.now_s()
+        took_s = self.ended_s - began_s
         self._earlier_s = self._last_s
-        took_s = self._ended_s - began_s
         self._last_s = took_s / units
         if self._units < _MEAN_OF:
             self._units += units
@@ -55,6 +56,6 @@ class WorkCost:
 
     def least_s(self) -> float:
         """What a unit takes at least, judged so that neither one slow command nor old ones make it high."""
-        if self.now_s() - self._ended_s > _RECENT_S:
+        if self.now_s() - self.ended_s > _RECENT_S:
             return 0.0
         return min(self.mean_s, self._earlier_s, self._last_s)

@@ -244,7 +244,7 @@ class ProgressTimeout:
         self._progress = progress
         self._link = link
         self._in_flight_bytes = in_flight_bytes
-        self._silent_s = 0.0
+        self.silent_s = 0.0
         #: The progress at which the commands that are being timed will be answered, and how long they have waited.
         self._awaited = progress
         self._waited_s = 0.0
@@ -254,10 +254,10 @@ class ProgressTimeout:
         self._time_answers(in_flight, progress)
         if not in_flight or progress != self._progress:
             self._progress = progress
-            self._silent_s = 0.0
+            self.silent_s = 0.0
             return Suspicion.NONE
-        self._silent_s += self._interval_s
-        if self._silent_s < self._link.limit_s(min(self._in_flight_bytes(), _MAX_AWAITED_BYTES)):
+        self.silent_s += self._interval_s
+        if self.silent_s < self._link.limit_s(min(self._in_flight_bytes(), _MAX_AWAITED_BYTES)):
             return Suspicion.SILENT
         self._link.expired()
         return Suspicion.GONE

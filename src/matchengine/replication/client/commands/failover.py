@@ -41,6 +41,7 @@ from matchengine.replication.client.contracts import (
     SliceBounds,
 )
 from matchengine.replication.client.nodes.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.nodes.patience import Patience
 from matchengine.replication.sessions import SessionStatus
 from matchengine.util.link_timeout import LinkTimeout
 
@@ -62,7 +63,9 @@ class SessionDriver[C, T]:
         owner: SessionOwner[T],
         members: Callable[[], Sequence[str]] = tuple,
         size_of: Callable[[Any], int] = len,
+        patience: Patience | None = None,
     ) -> None:
+        self._patience = patience or Patience(ATTEMPT_S)
         self.commands: CommandQueue[C, T] = CommandQueue()
         self.leader = ""
         self.streams = 0
@@ -183,6 +186,7 @@ class SessionDriver[C, T]:
     def _found(self, address: str) -> None:
         if address != self.leader:
             self._link = LinkTimeout(TIMEOUT_S)
+            self._patience.forget()
         self.leader = address
         if self.commands.session_id:
             self._owner.session_opened()
@@ -235,18 +239,22 @@ class SessionDriver[C, T]:
     def _check_progress(self, attempt: int, timeout: ProgressTimeout) -> None:
         if self._attempt != attempt:
             return
+        silent_s = timeout.silent_s
         suspicion = timeout.check(self.commands.in_flight, self.commands.progress)
         if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self.leader in self._search.not_leading):
             self._search_again("")
             return
         if suspicion is Suspicion.NONE:
+            self._patience.heard_after(silent_s + ATTEMPT_S if silent_s else 0.0)
             self._search.stop()
-        elif not self._search.is_on:
-            self._search.begin(self._found_meanwhile)
+        elif not self._search.is_on and timeout.silent_s >= self._patience.wait_s:
+            self._search.begin(partial(self._found_meanwhile, timeout))
         self._start_watchdog(attempt, timeout)
 
-    def _found_meanwhile(self, address: str) -> None:
-        if address != self.leader:
+    def _found_meanwhile(self, timeout: ProgressTimeout, address: str) -> None:
+        if address == self.leader:
+            self._patience.heard_after(timeout.silent_s)
+        else:
             self._found(address)
 
     # --- keeping the session ---------------------------------------------------------------

@@ -146,7 +146,7 @@ class ClientSession[C, A]:
         self._new_stream = new_stream
         self._calls = SessionCalls(nodes, timeout_s, lambda: self.driver.known_addresses, self._end, name)
         self.driver: SessionDriver[C, Ticket[A]] = SessionDriver(
-            nodes.given, self._calls, self, nodes.members, wire.command_bytes
+            nodes.given, self._calls, self, nodes.members, wire.command_bytes, self._calls.patience
         )
         self._slots = Slots(window, lambda: self.streams)
         #: How many commands in the queue are from :meth:`call`.  Binary order entry cannot carry them.

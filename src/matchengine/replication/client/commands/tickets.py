@@ -60,7 +60,7 @@ class Ticket[A]:
     __slots__ = ("_assembly", "_heard", "_keeps", "answer_by_s", "future", "on_end")
 
     def __init__(
-        self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, *, keeps: bool, answer_by_s: float = inf
+        self, future: asyncio.Future[A], heard: Callable[[Any], None] | None, answer_by_s: float = inf, *, keeps: bool
     ) -> None:
         self.future = future
         self.answer_by_s = answer_by_s

@@ -13,9 +13,15 @@ from matchengine.errors import MatchEngineError, NodeTooOldError, WrongClusterEr
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus
 from matchengine.replication.client.nodes.cluster_check import is_usable
 from matchengine.replication.client.nodes.known_nodes import KnownNodes
+from matchengine.replication.client.nodes.patience import Patience
 from matchengine.replication.client.nodes.server_role import is_leader
 from matchengine.replication.client.nodes.status_polls import MAX_PAUSE_S, first_status
-from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
+from matchengine.replication.contracts.failures import (
+    LEADER_KEY,
+    FailureReason,
+    read_leader,
+    read_reason,
+)
 from matchengine.util.work_in_flight import drop_frames
 from matchengine.v1.cluster_pb2 import StatusResponse
 
@@ -44,6 +50,7 @@ class Calls:
         self.nodes = nodes
         self.channels = nodes.channels
         self.timeout_s = timeout_s
+        self.patience = Patience()
         #: Who waits for the status of each node.  A new search takes over the call of the one before.
         self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
         #: The term in which each node was last found to lead.  A deposed leader may answer beside its successor.
@@ -129,19 +136,28 @@ class Calls:
             limit.reschedule(0)
             return successor
 
+        clock = asyncio.get_running_loop().time
+        began_s = clock()
         search = asyncio.create_task(give_up())
         try:
             async with limit, self.channels.on_live_connection(leader):
-                return await call
+                result = await call
         except TimeoutError:
             if limit.expired():
                 raise _unavailable(f"{leader} no longer leads", search.result()) from None
             raise _unavailable(f"the connection to {leader} does not answer", leader) from None
         except (grpc.aio.AioRpcError, asyncio.CancelledError) as error:
+            if (
+                isinstance(error, grpc.aio.AioRpcError)
+                and read_reason(error.trailing_metadata()) is FailureReason.OVERLOAD
+            ):
+                self.patience.heard_after(clock() - began_s)
             drop_frames(error)
             raise
         finally:
             search.cancel()
+        self.patience.heard_after(clock() - began_s)
+        return result
 
     async def _successor_of(self, leader: str) -> str:
         """Wait until a later term has a leader.  ``leader`` is not asked: it hangs, or it is busy enough."""
@@ -153,7 +169,7 @@ class Calls:
         def names_successor(status: StatusResponse) -> bool:
             return self._is_own(status) and status.term > term and bool(status.leader_address)
 
-        await asyncio.sleep(ATTEMPT_S)
+        await asyncio.sleep(self.patience.wait_s)
         _, status = await first_status(others, self.channels, names_successor, max(self.timeout_s, ATTEMPT_S))
         self._terms[status.leader_address] = status.term
         return status.leader_address
