@@ -23,6 +23,7 @@ from benchmarks.distance import distant_exchange, distant_machine
 from benchmarks.flow import ROOT, SYMBOL, generated_flow, limit_order, listings, parts_of
 from benchmarks.pages import ROUND_TRIP_S, Figures
 from benchmarks.releases import THIS, Release
+from matchengine import ExchangeClient
 from matchengine.cli.loop import run
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.exchange.codec import Side, pack_batch
@@ -76,6 +77,8 @@ async def _at_an_exchange(plan: Plan, load: _Load, release: Release) -> Figures:
     async with AsyncExitStack() as stack:
         if load.is_distant:
             cluster = await stack.enter_async_context(distant_exchange(ClusterEngine.MATCHENGINE))
+            async with ExchangeClient(cluster.addresses) as operator:
+                await operator.add_instrument(SYMBOL, "1", "1")
         else:
             cluster, _ = await stack.enter_async_context(running_cluster(release=release))
         await stack.enter_async_context(batch_client(cluster, [*listings([1]), *book]))
