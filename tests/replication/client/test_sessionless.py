@@ -39,7 +39,9 @@ def forwarder_of(monkeypatch, forward, *, is_leader=False):
     node = SimpleNamespace(
         is_leader=is_leader, is_stopping=False, leader_address="a:1", leader_id="a", term=1, group=group
     )
-    return Forwarder(node, SimpleNamespace(check=lambda _command: None, execute=lambda _, **_: asyncio.Event().wait()))
+    return Forwarder(
+        node, SimpleNamespace(check=lambda _command: None, execute=lambda _, answer_by_s: asyncio.Event().wait())
+    )
 
 
 @pytest.mark.parametrize(

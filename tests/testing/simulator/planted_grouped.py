@@ -7,7 +7,7 @@ from matchengine.replication.contracts.backend import Failure, Outcome
 from matchengine.replication.ingress.group_commit import GroupCommit
 from matchengine.replication.ingress.grouped_commands import GroupedCommands, GroupLimits
 from matchengine.replication.ingress.turns import Verdict
-from matchengine.replication.sessions import SessionLimits, SessionStatus, encode_answer
+from matchengine.replication.sessions import SessionLimits, SessionStatus, decode_answer, encode_answer
 from matchengine.replication.sessions.grouped import GroupedExecution
 from matchengine.replication.sessions.machine import SessionMachine
 from matchengine.testing.simulator.timeline import MS
@@ -25,7 +25,8 @@ def always_tell_late(original, commands, command, done, verdict):
         return
 
     def tell_late(outcome):
-        done(outcome if isinstance(outcome, Failure) else Outcome(0, encode_answer(SessionStatus.LATE)))
+        was_executed = not isinstance(outcome, Failure) and decode_answer(outcome.result).status is SessionStatus.OK
+        done(Outcome(0, encode_answer(SessionStatus.LATE)) if was_executed else outcome)
 
     original(commands, command, tell_late, verdict)
 
