@@ -10,11 +10,13 @@ import pytest
 import stored_files
 import stored_format_1
 import stored_machines
-from exchange_under_test import Exchange
+from exchange_under_test import ENVIRONMENT, Exchange, must
 from newest_level import wait_for_newest_level
 from stored_answers import END_OF_READING, answers, given_answers, unpack, without
 
 from git_history import PREVIOUS, RELEASES
+from matchengine.exchange.levels import MIN_LEVEL
+from matchengine.replication.contracts.levels import MIN_LIBRARY_LEVEL
 
 pytestmark = pytest.mark.ci
 
@@ -32,6 +34,10 @@ ABOUT_FEES = {"fee", "fees", "cash", "text"}
 WITH_LEASES_ENDING_IN_PAUSES = ("0.4.0", "0.5.0")
 #: The releases up to 0.11.0 froze the two accounts that trade in the stored venue.  Today's rules stop their trading.
 FROZEN_TRADERS = [1, 2]
+WITH_FROZEN_TRADERS = {
+    *("directory of up", "directory of up on hashicorp", "backup with a journal"),
+    *("archive of the whole exchange", "tables in PostgreSQL", "topics in Kafka"),
+}
 ABOUT_TRADING = ("submit ", "bust ", "then balances", "then book", "then orders", "then account")
 
 
@@ -67,11 +73,13 @@ def expected_answers(version, kind):
     return GIVEN[version][kind]
 
 
-def read(told):
+def read(told, *, is_held):
     """The answers in ``told`` before any new command.  If commands follow, this waits for the newest level."""
     found = {}
     for name, value in told:
         if name == END_OF_READING:
+            if is_held:
+                must(value.call("cluster upgrade"))
             wait_for_newest_level(value)
             break
         found[name] = value
@@ -92,15 +100,19 @@ def check_frozen_traders(after):
 
 @pytest.mark.parametrize(("version", "kind"), [*cases()])
 @pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # see SETTINGS_WITHOUT_EFFECT
-def test_stored_files_give_the_answers_of_their_release(version, kind, tmp_path, request):
+def test_stored_files_give_the_answers_of_their_release(version, kind, tmp_path, request, monkeypatch):
     if "hashicorp" in kind:
         request.getfixturevalue("go_programs")
     expected = expected_answers(version, kind)
     assert expected
     unpack(RELEASES[version], tmp_path)
+    # The newest level ends the orders of frozen accounts, which must not happen before they are read.
+    is_held = kind in WITH_FROZEN_TRADERS
+    if is_held:
+        monkeypatch.setitem(ENVIRONMENT, "MATCHENGINE_NODE_FEATURE_LEVEL", f"{MIN_LIBRARY_LEVEL}.{MIN_LEVEL}")
     with Exchange(tmp_path) as exchange:
         told = answers(KINDS[kind], exchange)
-        before = read(told)
+        before = read(told, is_held=is_held)
         expected_before = {name: each for name, each in expected.items() if name in before}
         assert as_known_to(expected_before, before) == expected_before
         assert SETTINGS_WITHOUT_EFFECT.isdisjoint(before)
