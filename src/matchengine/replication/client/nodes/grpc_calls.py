@@ -30,6 +30,8 @@ logger = logging.getLogger(__name__)
 
 #: A follower is asked again after this multiple of the time that its answer took, up to MAX_PAUSE_S.
 _BACKOFF: Final = 4
+#: A timer may fire this much early.
+_SOON_S: Final = 0.01
 
 
 class Calls:
@@ -51,6 +53,8 @@ class Calls:
         self.channels = nodes.channels
         self.timeout_s = timeout_s
         self.patience = Patience()
+        #: When each node last answered a call as the leader.
+        self._heard_s: dict[str, float] = {}
         #: Who waits for the status of each node.  A new search takes over the call of the one before.
         self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
         #: The term in which each node was last found to lead.  A deposed leader may answer beside its successor.
@@ -136,8 +140,7 @@ class Calls:
             limit.reschedule(0)
             return successor
 
-        clock = asyncio.get_running_loop().time
-        began_s = clock()
+        began_s = asyncio.get_running_loop().time()
         search = asyncio.create_task(give_up())
         try:
             async with limit, self.channels.on_live_connection(leader):
@@ -151,13 +154,27 @@ class Calls:
                 isinstance(error, grpc.aio.AioRpcError)
                 and read_reason(error.trailing_metadata()) is FailureReason.OVERLOAD
             ):
-                self.patience.heard_after(clock() - began_s)
+                self._note_answer(leader, began_s)
             drop_frames(error)
             raise
         finally:
             search.cancel()
-        self.patience.heard_after(clock() - began_s)
+        self._note_answer(leader, began_s)
         return result
+
+    def _note_answer(self, leader: str, began_s: float) -> None:
+        self._heard_s[leader] = asyncio.get_running_loop().time()
+        self.patience.heard_after(self._heard_s[leader] - began_s)
+
+    async def _until_silent(self, leader: str) -> None:
+        """A leader that answers other calls is only busy."""
+        clock = asyncio.get_running_loop().time
+        began_s = clock()
+        left_s = ATTEMPT_S
+        while left_s > _SOON_S:
+            await asyncio.sleep(left_s)
+            silent_since_s = max(began_s, self._heard_s.get(leader, began_s))
+            left_s = silent_since_s + self.patience.wait_s - clock()
 
     async def _successor_of(self, leader: str) -> str:
         """Wait until a later term has a leader.  ``leader`` is not asked: it hangs, or it is busy enough."""
@@ -169,7 +186,7 @@ class Calls:
         def names_successor(status: StatusResponse) -> bool:
             return self._is_own(status) and status.term > term and bool(status.leader_address)
 
-        await asyncio.sleep(self.patience.wait_s)
+        await self._until_silent(leader)
         _, status = await first_status(others, self.channels, names_successor, max(self.timeout_s, ATTEMPT_S))
         self._terms[status.leader_address] = status.term
         return status.leader_address
