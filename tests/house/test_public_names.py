@@ -36,6 +36,8 @@ NOT_EXPORTED = {
     # These are handled inside a node or a client.
     *("BrokenOffError", "BundleError", "DamageError", "FormatError", "MovedError", "NewerLayoutError"),
     *("NotRegularError", "NotServedError", "TooLateError", "UnservedError", "WireError"),
+    # Callers know these by their public base classes.
+    *("NodesBusyError", "OverloadError"),
     # Callers know these as Python's own errors: a malformed argument, and a failed assertion.
     *("InvariantError", "MissingValueError"),
 }

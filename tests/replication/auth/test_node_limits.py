@@ -33,7 +33,7 @@ async def test_requests_of_all_clients_stay_within_the_memory_of_the_node(tmp_pa
     request = ApplyRequest(session_id=1, sequence=1, command=bytes(50_000))
     fates = asyncio.Queue()
 
-    async def keep(_requests, kept, _command):
+    async def keep(_requests, kept, _command, **_):
         fates.put_nowait(kept.ByteSize())
         await asyncio.Event().wait()
 
