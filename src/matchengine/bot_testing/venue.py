@@ -170,11 +170,11 @@ class Venue:
     def client(self, account: str | int) -> sync.ExchangeClient:
         """Return an open blocking client for the account with this name or number.  The venue closes it.
 
-        The client may also send operator commands.  All methods that take an account raise ValueError for an unknown
-        name.
+        The client may also send operator commands.  Its orders have no window, because a test may move the clocks.
+        All methods that take an account raise ValueError for an unknown name.
         """
         return self._clients.enter_context(
-            sync.ExchangeClient(self.address, account=self._file.account_number(account))
+            sync.ExchangeClient(self.address, account=self._file.account_number(account), recv_window_s=None)
         )
 
     def reader(self, account: str | int) -> sync.ExchangeReader:
@@ -185,7 +185,7 @@ class Venue:
 
     def async_client(self, account: str | int) -> ExchangeClient:
         """Return a client for this account, to be used with ``async with``."""
-        return ExchangeClient(self.address, account=self._file.account_number(account))
+        return ExchangeClient(self.address, account=self._file.account_number(account), recv_window_s=None)
 
     def async_reader(self, account: str | int) -> ExchangeReader:
         """Return a reader for the markets and this account, to be used with ``async with``."""
