@@ -130,6 +130,7 @@ def market():
         maker = venue.client("maker")
         maker.new_order(bots.SYMBOL, BUY, "100000", "100", cl_ord_id="bid")
         maker.new_order(bots.SYMBOL, SELL, "100000", "101", cl_ord_id="ask")
+        maker.set_mark(futures.CONTRACT, "100")
         maker.new_order(futures.CONTRACT, BUY, "400", "100", cl_ord_id="futures-bid")
         maker.new_order(futures.CONTRACT, SELL, "400", "101", cl_ord_id="futures-ask")
         yield venue

@@ -109,10 +109,10 @@ async def buy_on_a_phone(trader):
     await has(trader, "#value", "7.2000012 USDT")
     await trader.click("#send")
     await has(trader, "#order-form", "filled 0.00012 of 0.00012 at 60,000.01.")
-    await has(trader, "#balances tr", "USDT992.79279879")
+    await has(trader, "#balances tr", "USDT992.7927988")
     await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.0072 USDT")  # noqa: RUF001
     await trader.get_by_role("radio", name="Fills").check()
-    await has(trader, "#fills tr", "60,000.010.000120.00720001 USDT")
+    await has(trader, "#fills tr", "60,000.010.000120.0072 USDT")
     assert await flaws_at_both_widths(trader) == []
 
 

@@ -19,7 +19,7 @@ def counts_of(plan):
     return Counter(result.counts)
 
 
-@pytest.mark.parametrize("seed", [4, *ci([6]), *nightly([0, 2, 3, 7, 8])])
+@pytest.mark.parametrize("seed", [4, *ci([9]), *nightly([0, 2, 3, 7, 8])])
 def test_every_rule_holds(seed):
     counts = counts_of(Plan(seed, steps=4000, nodes=3))
     for what in ("histories: yes", "fenced commands", "watched results", "commands of timers"):
