@@ -1,7 +1,7 @@
 """The copy of a bot's directory, in which the bot runs.
 
-Rules of this file.  Nothing is copied until the whole directory is known to fit the limits.  Only a directory is
-ever reached through a link, so a file that the bot finds beside its code is always its own.
+Rules of this file.  Nothing is copied until the whole directory is known to fit the limits.  A link to a file
+elsewhere becomes a file of the copy, unless that file is unreadable, or a place that the owner has made writable.
 """
 
 import os
