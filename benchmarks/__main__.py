@@ -224,7 +224,7 @@ def main(arguments: list[str]) -> None:
         plan = counts.counted_plan(options.beside)
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
-        sizes |= {"burst_s": 0.3, "scanned_prices": 10_000}
+        sizes |= {"burst_s": 0.3, "scanned_prices": 1000}
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )

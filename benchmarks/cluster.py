@@ -51,7 +51,7 @@ class Plan:
     listed_markets: int = 10_000
     delisted_markets: int = 40_000
     burst_s: float = 20.0
-    scanned_prices: int = 500_000
+    scanned_prices: int = 50_000
     #: The current round, from 1.
     round: int = 1
 

@@ -30,6 +30,7 @@ from matchengine import (
     UnknownOutcomeError,
 )
 from matchengine.cli.loop import run
+from matchengine.v1 import exchange_pb2 as pb
 
 #: Makes one attempt of the call with this number and this request id.
 Attempt = Callable[[int, str | None], Awaitable[None]]
@@ -49,6 +50,8 @@ _REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, NoLeaderError,
 _CAPACITY_CALLERS = 128
 _TICK_S = 0.005
 _WORK_S = 0.02
+#: One order that is as slow needs a book beyond the processor's cache, and then its time varies by a factor of two.
+_ORDERS_PER_CALL = 16
 #: The worst window is searched in this many steps.
 _WINDOW_STEPS = 200
 
@@ -73,9 +76,11 @@ class Burst:
         #: The end of the burst, or of the last attempt after it that has failed or was slow.
         self._overload_s = burst_s
 
-    async def figures(self) -> dict[str, float]:
+    async def figures(self, clients: int) -> dict[str, float]:
         """Measure the capacity, and then the burst.  Raises any error after which a caller would not repeat a call."""
-        await self._attempt_of(next(self._numbers))
+        # A client's first call costs more than its others.
+        for _ in range(clients):
+            await self._attempt_of(next(self._numbers))
         capacity = await rate_of(
             lambda _key: self._attempt_of(next(self._numbers)), _CAPACITY_CALLERS, _CAPACITY_TIME * self._burst_s
         )
@@ -168,12 +173,16 @@ async def _slow_writes(addresses: str) -> AsyncIterator[Attempt]:
 @asynccontextmanager
 async def _slow_orders(addresses: str, symbol: str, prices: str) -> AsyncIterator[Attempt]:
     """The book has one lot at each price from 1 to ``prices``.  An FOK for more scans them all, and changes nothing."""
+    terms = {"symbol": symbol, "side": BUY, "price": prices, "quantity": str(int(prices) + 1), "time_in_force": FOK}
 
     async def order(number: int, request_id: str | None) -> None:
-        terms = {"cl_ord_id": number, "time_in_force": FOK, "request_id": request_id}
-        *_, report = await client.new_order(symbol, BUY, int(prices) + 1, prices, **terms)
+        ids = range(number * _ORDERS_PER_CALL, (number + 1) * _ORDERS_PER_CALL)
+        commands = [
+            pb.Command(new_order=pb.NewOrder(cl_ord_id=each, ord_type=pb.ORD_TYPE_LIMIT, **terms)) for each in ids
+        ]
+        *_, report = await client.send(commands, account=1, request_id=request_id)
         if report.exec_type != "4":
-            raise RuntimeError(f"order {number} was not cancelled: {report}")
+            raise RuntimeError(f"call {number} was not cancelled: {report}")
 
     async with ExchangeClient(addresses) as client:
         yield order
@@ -187,7 +196,7 @@ async def _run(burst_s: str, ids: str, clients: str, kind: str, *arguments: str)
         def attempt(number: int, request_id: str | None) -> Awaitable[None]:
             return attempts[number % len(attempts)](number, request_id)
 
-        print(json.dumps(await Burst(attempt, float(burst_s), has_ids=ids == "ids").figures()), flush=True)
+        print(json.dumps(await Burst(attempt, float(burst_s), has_ids=ids == "ids").figures(len(attempts))), flush=True)
 
 
 if __name__ == "__main__":

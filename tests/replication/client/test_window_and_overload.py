@@ -16,7 +16,7 @@ from matchengine.replication.client.commands.sessionless import SessionlessCall
 from matchengine.replication.client.commands.window import BATCH_ROOM, CommandWindow, room_for
 from matchengine.replication.client.pace import TooLateError
 from matchengine.replication.host.link_probes import LinkProbes
-from matchengine.replication.ingress.turns import LOG_WORK_S, Turns, Verdict, Waiting
+from matchengine.replication.ingress.turns import LOG_WORK_S, ROUND_WORK_S, Turns, Verdict, Waiting
 from matchengine.replication.sessions import SESSION_OK
 from matchengine.replication.sessions.costs import BACKLOG_S, MIN_WINDOW
 from matchengine.replication.sessions.work import WorkCost
@@ -239,7 +239,7 @@ async def test_a_client_with_one_command_does_not_wait_behind_the_floods_of_othe
     floods = [begin(batcher) for batcher in (leader.client(), leader.client()) for _ in range(200)]
     await leader.loop.passes(0.02)
     await outcomes_of([begin(leader.client())])
-    assert leader.loop.time() < 2 * LOG_WORK_S
+    assert leader.loop.time() < 2 * LOG_WORK_S + ROUND_WORK_S
     assert await outcomes_of(floods) == {"answered": 400}
 
 

@@ -23,7 +23,7 @@ from matchengine.replication.contracts.scheduler import Scheduler
 from matchengine.replication.ingress.contracts import CallBacklog
 from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit
 from matchengine.replication.ingress.open_deadlines import OpenDeadlines
-from matchengine.replication.ingress.turns import LOG_WORK_S, Turns, Verdict, Waiting
+from matchengine.replication.ingress.turns import ROUND_WORK_S, Turns, Verdict, Waiting
 from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
 from matchengine.replication.sessions import (
@@ -56,8 +56,6 @@ class GroupLimits(msgspec.Struct, frozen=True):
 
 
 GROUP_LIMITS: Final = GroupLimits()
-#: While commands wait for turns, the log's work is in several entries, so that one is executed while others commit.
-_ENTRY_WORK_S: Final = LOG_WORK_S / 5
 
 
 class StandInOutcome(Outcome, frozen=True):
@@ -132,7 +130,7 @@ class GroupedCommands:
             done = self.deadlines.watch(deadline_ns, done)
         turns = self.turns
         self._pack(command, done, turns.cost.units_of(len(command.payload)))
-        if turns.lines and self._waiting_units * turns.cost.mean_s >= _ENTRY_WORK_S:
+        if turns.lines and self._waiting_units * turns.cost.mean_s >= ROUND_WORK_S:
             self.send_waiting()
 
     def _pack(self, command: SessionCommand, done: Done, units: int) -> None:
@@ -158,7 +156,9 @@ class GroupedCommands:
         self._waiting_units += units
         self.turns.units_ahead += units
         self._unanswered += 1
-        self._group_commit.request()
+        # A stand-in is no work, and has to wait for the entries ahead anyway.  So it leaves with the next group.
+        if units or not self._group_commit.in_flight:
+            self._group_commit.request()
 
     def send_waiting(self) -> None:
         """Propose the waiting commands now, so that the next entry cannot overtake them."""

@@ -23,6 +23,10 @@ from matchengine.replication.sessions.work import WorkCost
 
 #: The work in the log, beside that which only travels.  It has to outlast a slow write to the disk.
 LOG_WORK_S: Final = 0.25
+#: Turns are given in rounds of this much work, which share an entry.  Otherwise the end of one command would make room
+#: for just one other, and each would pay for an entry of its own.  Several rounds fit in the log, so that one is
+#: executed while others commit.
+ROUND_WORK_S: Final = LOG_WORK_S / 2
 #: The most memory for waiting commands, and what each takes beside its bytes.
 _MAX_BYTES: Final = 64 * 1024 * 1024
 _OVERHEAD_BYTES: Final = 512
@@ -100,12 +104,20 @@ class Turns:
         try:
             self._refuse_until(self._answered_s(0))
             max_work_s = LOG_WORK_S + 2 * self.cost.commit_s()
-            while self.lines and self.units_ahead * self.cost.mean_s < max_work_s:
-                self._give_turn()
+            while self.lines and self._work_ahead_s() < max_work_s:
+                self._give_round()
         finally:
             self._is_advancing = False
         if not self.lines:
             self._by_time.clear()
+
+    def _work_ahead_s(self) -> float:
+        return self.units_ahead * self.cost.mean_s
+
+    def _give_round(self) -> None:
+        full_s = self._work_ahead_s() + ROUND_WORK_S
+        while self.lines and self._work_ahead_s() < full_s:
+            self._give_turn()
 
     def _answered_s(self, units: int) -> float:
         """The earliest time of the answer to a command with this work, if it goes to the log now."""

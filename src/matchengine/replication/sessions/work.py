@@ -36,8 +36,8 @@ class WorkCost:
         self.ended_s = 0.0
 
     def units_of(self, size_bytes: int) -> int:
-        """The work in a command of this size."""
-        return 1 + size_bytes // _UNIT_BYTES if self._is_by_size else 1
+        """The work in a command that has this size in the log, with its deadline and its key."""
+        return max(size_bytes // _UNIT_BYTES, 1) if self._is_by_size else 1
 
     def add(self, size_bytes: int, began_s: float) -> float:
         """Record a command that began at ``began_s`` and has just finished; returns how long it took."""
