@@ -15,7 +15,7 @@ _TURNS: Final = 8
 #: How long a group commit waits for the request of a call that has begun.
 _REQUEST_S: Final = 0.004
 #: A pause is a tenth of the work before it, so commands keep at least half of the time.
-_MAX_PAUSE_FACTOR: Final = 10
+_MAX_PAUSE_FACTOR: Final = 9
 
 
 class Backlog:
@@ -46,7 +46,11 @@ class Backlog:
         self._look(done, self.arrived, _TURNS)
 
     def after_pause(self, pause_s: float, resume: Callable[[], None]) -> None:
-        """Call ``resume()`` after the pause, which lasts longer while calls are queued.
+        """Call ``resume()`` after the pause, which lasts longer while calls are queued."""
+        asyncio.get_running_loop().call_later(pause_s, self.after_queued_calls, pause_s, resume)
+
+    def after_queued_calls(self, pause_s: float, resume: Callable[[], None]) -> None:
+        """Call ``resume()`` in a later turn, once no call is queued, or after a multiple of ``pause_s``.
 
         A call that is queued in gRPC uses up its time unseen, and cannot be refused before it has arrived.
         """
@@ -59,7 +63,7 @@ class Backlog:
             else:
                 resume()
 
-        asyncio.get_running_loop().call_later(pause_s, look, True)
+        self.await_next_call(look)
 
     def _look(self, done: Callable[[bool], None], arrived: int, turns: int) -> None:
         loop = asyncio.get_running_loop()

@@ -1,4 +1,4 @@
-"""Bounds the time for which a user's commands hold the node's thread.
+"""Bounds the time for which commands hold the node's thread.
 
 Rules of this file.  The time decides only when a command is executed, never whether, in which order or with what
 result.  A command that has begun is not interrupted, and each step executes at least one.
