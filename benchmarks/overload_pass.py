@@ -14,7 +14,7 @@ import time
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from itertools import count
+from itertools import batched, count
 
 from benchmarks.callers_pass import Assign, Texts, rate_of
 from matchengine import (
@@ -48,6 +48,7 @@ _PAUSE_TIMES = (0.025, 0.05, 0.1)
 _REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, NoLeaderError, NotLeaderError)
 #: Enough to keep the nodes busy, and few enough that no call comes near its timeout.
 _CAPACITY_CALLERS = 128
+_FIRST_CALLERS = 10
 _TICK_S = 0.005
 _WORK_S = 0.02
 #: One order that is as slow needs a book beyond the processor's cache, and then its time varies by a factor of two.
@@ -79,8 +80,8 @@ class Burst:
     async def figures(self, clients: int) -> dict[str, float]:
         """Measure the capacity, and then the burst.  Raises any error after which a caller would not repeat a call."""
         # A client's first call costs more than its others.
-        for _ in range(clients):
-            await self._attempt_of(next(self._numbers))
+        for some in batched(range(clients), _FIRST_CALLERS, strict=False):
+            await asyncio.gather(*(self._attempt_of(next(self._numbers)) for _ in some))
         capacity = await rate_of(
             lambda _key: self._attempt_of(next(self._numbers)), _CAPACITY_CALLERS, _CAPACITY_TIME * self._burst_s
         )

@@ -28,7 +28,7 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 logger = logging.getLogger(__name__)
 
 
-#: A follower is asked again after this multiple of the time that its answer took, up to MAX_PAUSE_S.
+#: A follower is asked again after this multiple of the time that its leader has left unanswered, up to MAX_PAUSE_S.
 _BACKOFF: Final = 4
 #: A timer may fire this much early.
 _SOON_S: Final = 0.01
@@ -57,6 +57,7 @@ class Calls:
         self._heard_s: dict[str, float] = {}
         #: Who waits for the status of each node.  A new search takes over the call of the one before.
         self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
+        self._asked_s: dict[str, float] = {}
         #: The term in which each node was last found to lead.  A deposed leader may answer beside its successor.
         self._terms: dict[str, int] = {}
         #: The identities of the clusters that have answered at the given addresses.
@@ -95,12 +96,11 @@ class Calls:
     def ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.Nodes`."""
         if address not in self._asking:
+            self._asked_s[address] = asyncio.get_running_loop().time()
             self.spawn(self._ask_status(address))
         self._asking[address] = done
 
     async def _ask_status(self, address: str) -> None:
-        clock = asyncio.get_running_loop().time
-        began_s = clock()
         status, found = await self.channels.try_status(address, max(self.timeout_s, ATTEMPT_S)), None
         try:
             if status is not None and await self._is_usable(address, status):
@@ -110,8 +110,9 @@ class Calls:
                 elif not found.leader_address:
                     self.nodes.note_leaderless(address, status)
                 elif found.leader_address in self._asking:
-                    # The leader is being asked already.  The slower the machines are, the less often this node is.
-                    await asyncio.sleep(min(_BACKOFF * (clock() - began_s), MAX_PAUSE_S))
+                    # The leader is being asked already.  The slower it is, the less often this node is.
+                    unanswered_s = asyncio.get_running_loop().time() - self._asked_s[found.leader_address]
+                    await asyncio.sleep(min(_BACKOFF * unanswered_s, MAX_PAUSE_S))
         except (WrongClusterError, NodeTooOldError) as error:
             self._on_unusable(error)
         if done := self._asking.pop(address, None):
