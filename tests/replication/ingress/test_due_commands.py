@@ -7,8 +7,8 @@ from msgspec.structs import astuple
 
 from matchengine import Entry, Machine, SessionRefusedError, UnknownOutcomeError, timer
 from matchengine.replication.contracts.backend import Outcome
-from matchengine.replication.ingress.timers import REPEAT_NS, Timers
-from matchengine.replication.machines.timers import timers_of
+from matchengine.replication.ingress.timers import Timers
+from matchengine.replication.machines.timers import REPEAT_NS, Alarms, timers_of
 from matchengine.replication.sessions import SessionLimits, SessionMachine, command_envelope
 
 
@@ -41,8 +41,8 @@ class Node:
         self.agenda = Agenda(items)
         self.machine = SessionMachine(self.agenda, **options)
         self.applied = self.now_ns = 0
-        timers = timers_of(self.machine.inner)
-        self.timers = Timers(self, self.machine, timers, lambda: self.now_ns, count(1).__next__, pytest.fail)
+        alarms = Alarms(timers_of(self.agenda), self.machine.context, pytest.fail)
+        self.timers = Timers(self, self.machine, alarms, lambda: self.now_ns, count(1).__next__)
 
     async def propose_envelope(self, envelope):
         self.applied += 1

@@ -4,50 +4,42 @@ Rule of this file: the commands go through the log in an ordinary session, so re
 new leader needs nothing but the machine's state.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from itertools import count
 from typing import Final
 
 from matchengine.errors import SessionRefusedError
 from matchengine.replication.ingress.contracts import TimerNode
 from matchengine.replication.ingress.session_requests import SessionRequests
-from matchengine.replication.machines.timers import Alarm
+from matchengine.replication.machines.timers import Alarm, Alarms
 from matchengine.replication.sessions import SESSION_OK, SessionCommand, SessionMachine, decode_answer
 
 #: The name of the session, which a machine finds in ``entry.client``.
 CLIENT_NAME: Final = "timers"
 #: How often to call :meth:`Timers.poll`.
 INTERVAL_S: Final = 0.02
-#: If a timer still returns the same alarm after its command was applied, the command is repeated after this time.
-REPEAT_NS: Final = 1_000_000_000
 
 
 class Timers:
-    """The ``timers`` of the machine inside ``machine``, on one node.
+    """Sends the commands of the ``alarms`` of the machine inside ``machine``, on one node.
 
-    ``now_ns`` is the clock that stamps entries, and ``draw_id`` gives ids for sessions.  ``on_fault(name, error)`` is
-    called when a timer begins to fail.
+    ``now_ns`` is the clock that stamps entries, and ``draw_id`` gives ids for sessions.
     """
 
     def __init__(
         self,
         node: TimerNode,
         machine: SessionMachine,
-        timers: Mapping[str, Callable[[], Alarm | None]],
+        alarms: Alarms,
         now_ns: Callable[[], int],
         draw_id: Callable[[], int],
-        on_fault: Callable[[str, Exception], None],
     ) -> None:
         self._node = node
         self._requests = SessionRequests(node, machine)
-        self._timers = timers
-        self._context = machine.context
+        self._alarms = alarms
         self._now_ns = now_ns
         self._draw_id = draw_id
-        self._on_fault = on_fault
-        self._failing = set[str]()
-        #: When each alarm is next due, and the applied index at which the timers were last asked for their alarms.
-        self._due_ns: dict[Alarm, int] = {}
+        #: The applied index at which the timers were last asked for their alarms.
         self._applied = -1
 
     async def poll(self) -> None:
@@ -64,7 +56,7 @@ class Timers:
         for sequence in count(1):
             if (alarm := self._next_due()) is None:
                 break
-            self._due_ns[alarm] = self._now_ns() + REPEAT_NS
+            self._alarms.note_sent(alarm, self._now_ns())
             outcome = await self._node.propose_command(SessionCommand(opened.value, sequence, sequence - 1, alarm[1]))
             if decode_answer(outcome.result).status is not SESSION_OK:
                 break
@@ -76,18 +68,5 @@ class Timers:
             return None
         if self._applied != node.applied:
             self._applied = node.applied
-            alarms = filter(None, map(self._ask, self._timers))
-            self._due_ns = {alarm: self._due_ns.get(alarm, alarm[0]) for alarm in alarms}
-        now_ns = self._now_ns()
-        return min((alarm for alarm, due_ns in self._due_ns.items() if due_ns <= now_ns), default=None)
-
-    def _ask(self, name: str) -> Alarm | None:
-        try:
-            alarm = self._context.run(self._timers[name])
-        except Exception as error:  # noqa: BLE001 - as in a query, the state is unchanged and the node can continue
-            if name not in self._failing:
-                self._failing.add(name)
-                self._on_fault(name, error)
-            return None
-        self._failing.discard(name)
-        return alarm
+            self._alarms.refresh()
+        return self._alarms.due_at(self._now_ns())

@@ -1,15 +1,18 @@
 """Timers: how a machine, which has no clock, asks for a command at a certain time."""
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
+from matchengine.replication.contracts.program_context import ProgramContext
 from matchengine.replication.machines.lookups import without_new_keys
 from matchengine.replication.machines.machine import Machine, codec_of
 
 #: A time in nanoseconds since the Unix epoch, and the encoded command that is due then.
 type Alarm = tuple[int, bytes]
+#: If a timer still returns the same alarm after its command was applied, the command is repeated after this time.
+REPEAT_NS: Final = 1_000_000_000
 
 
 def timer[F: Callable[[Any], tuple[int, Any] | None]](method: F) -> F:
@@ -41,3 +44,51 @@ def _alarm_of(machine: Machine[Any, Any], method: Callable[[Any], object]) -> Al
             return time_ns, codec_of(type(machine)).encode(command)
         case other:
             raise TypeError(f"result: {other!r:.80} is neither None nor a time in whole nanoseconds with a command")
+
+
+class Alarms:
+    """What ``timers`` ask for, and when each command is due.
+
+    ``on_fault(name, error)`` is called when a timer begins to fail.
+    """
+
+    def __init__(
+        self,
+        timers: Mapping[str, Callable[[], Alarm | None]],
+        context: ProgramContext,
+        on_fault: Callable[[str, Exception], None],
+    ) -> None:
+        self._timers = timers
+        self._context = context
+        self._on_fault = on_fault
+        #: The error of each timer whose last call has failed, by the timer's name.
+        self.faults: dict[str, str] = {}
+        self._due_ns: dict[Alarm, int] = {}
+
+    def refresh(self) -> None:
+        """Call the timers, because the state may have changed."""
+        alarms = filter(None, map(self._ask, self._timers))
+        self._due_ns = {alarm: self._due_ns.get(alarm, alarm[0]) for alarm in alarms}
+
+    def next_due_ns(self) -> int | None:
+        """When the next command is due; None if no timer asks for one."""
+        return min(self._due_ns.values(), default=None)
+
+    def due_at(self, now_ns: int) -> Alarm | None:
+        """The earliest of the alarms that are due."""
+        return min((alarm for alarm, due_ns in self._due_ns.items() if due_ns <= now_ns), default=None)
+
+    def note_sent(self, alarm: Alarm, now_ns: int) -> None:
+        """Postpone an alarm whose command is sent now, in case the command leaves the alarm as it is."""
+        self._due_ns[alarm] = now_ns + REPEAT_NS
+
+    def _ask(self, name: str) -> Alarm | None:
+        try:
+            alarm = self._context.run(self._timers[name])
+        except Exception as error:  # noqa: BLE001 - as in a query, the state is unchanged and the node can continue
+            if name not in self.faults:
+                self._on_fault(name, error)
+            self.faults[name] = f"{type(error).__name__}: {error}"
+            return None
+        self.faults.pop(name, None)
+        return alarm

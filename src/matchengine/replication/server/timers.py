@@ -5,8 +5,8 @@ import logging
 from typing import TYPE_CHECKING
 
 from matchengine.errors import MatchEngineError, SessionRefusedError
-from matchengine.replication.ingress.timers import INTERVAL_S, REPEAT_NS, Timers
-from matchengine.replication.machines.timers import timers_of
+from matchengine.replication.ingress.timers import INTERVAL_S, Timers
+from matchengine.replication.machines.timers import REPEAT_NS, Alarms, timers_of
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
 
 if TYPE_CHECKING:
@@ -20,7 +20,8 @@ async def run_timers(node: RaftNode) -> None:
     machine = sessions_of(node)
     if not (of_machine := timers_of(machine.inner)):
         return
-    timers = Timers(node, machine, of_machine, node.group.now_ns, draw_session_id, _log_fault)
+    alarms = Alarms(of_machine, machine.context, _log_fault)
+    timers = Timers(node, machine, alarms, node.group.now_ns, draw_session_id)
     while True:
         await asyncio.sleep(INTERVAL_S)
         try:

@@ -26,7 +26,7 @@ from matchengine.replication.ingress.timers import INTERVAL_S, Timers
 from matchengine.replication.ingress.turns import Turns
 from matchengine.replication.ingress.watches import Watches
 from matchengine.replication.machines.ordering import state_json
-from matchengine.replication.machines.timers import timers_of
+from matchengine.replication.machines.timers import Alarms, timers_of
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import (
     MAX_SESSION_ID,
@@ -259,9 +259,8 @@ class SimulatedServices:
         process.coroutines.start(self.watches.confirm())
         if timers := timers_of(process.user):
             clock = process.host.now_ns
-            process.coroutines.start(
-                self._poll(Timers(self.node, process.sessions, timers, clock, self._draw_id, self._timer_failed))
-            )
+            alarms = Alarms(timers, process.sessions.context, self._timer_failed)
+            process.coroutines.start(self._poll(Timers(self.node, process.sessions, alarms, clock, self._draw_id)))
 
     async def sleep(self, seconds: float) -> None:
         """Continue after this time, as ``asyncio.sleep`` does."""
