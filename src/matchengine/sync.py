@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
 from contextlib import ExitStack, contextmanager, suppress
 from copy import copy
-from typing import Any, Concatenate, Literal, Self, cast
+from typing import Any, Concatenate, Literal, Self, cast, overload
 
 from matchengine.replication.client import client as machine
 from matchengine.replication.client.blocking import BlockingClient
@@ -21,6 +21,7 @@ from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
 from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.machines.machine import Machine
+from matchengine.replication.machines.returns import Returns
 from matchengine.store.blocking import Lease, StoreClient
 from matchengine.v1 import exchange_pb2
 from matchengine.v1.journal_pb2 import CandlePage, MovementPage, ReportPage, TradePage
@@ -111,7 +112,13 @@ class MachineClient[C, R](BlockingClient[machine.MachineClient[C, R]]):
         """See :meth:`matchengine.MachineClient.renew_session`."""
         self.run(self._client.renew_session())
 
-    def apply(self, command: C, *, request_id: str | None = None) -> R:
+    @overload
+    def apply[T](self, command: Returns[T], *, request_id: str | None = None) -> T: ...
+
+    @overload
+    def apply(self, command: C, *, request_id: str | None = None) -> R: ...
+
+    def apply(self, command: Any, *, request_id: str | None = None) -> Any:
         """See :meth:`matchengine.MachineClient.apply`."""
         return self.run(self._client.apply(command, request_id=request_id))
 

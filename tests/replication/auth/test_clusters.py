@@ -1,14 +1,17 @@
 """Clusters with certificates: who is taken for whom, and new certificates while clients trade."""
 
+import asyncio
 import shutil
 import socket
+from typing import Self
 
 import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Cluster, Words
 
 from command_line import run_here
-from matchengine import MachineClient, Node, NodeConfig, NoLeaderError, SessionRefusedError
+from matchengine import ForbiddenError, MachineClient, Node, NodeConfig, NoLeaderError, SessionRefusedError, query
+from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import probe
 from matchengine.replication.auth.directory import TlsDirectory
@@ -130,10 +133,37 @@ async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certific
     async with cluster.make("a"), cluster.make("b"):
         await cluster.leader()
         async with cluster.client("vera") as viewer:
-            assert (await viewer.query(Words.copy)).counts == {}
-            assert (await anext(viewer.watch(Words.copy))).counts == {}
             with pytest.raises(SessionRefusedError, match="need the role trader or funder; this is viewer vera"):
                 await viewer.apply("x")
+
+
+class OpenWords(Words):
+    @query
+    def copy(self) -> Self:
+        return super().copy()
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    ("machine", "name", "is_allowed"),
+    [(Words, "vera", False), (Words, "tom", False), (Words, "ada", True), (OpenWords, "vera", True)],
+)
+async def test_the_whole_state_needs_an_admin_unless_it_is_offered(certificates, tmp_path, machine, name, is_allowed):
+    (address,) = free_addresses(1)
+    config = NodeConfig("a", address, tmp_path, bootstrap=True, tls=certificates / "ours" / "a")
+    client = MachineClient(machine, address, tls=certificates / "ours" / name, timeout_s=TIMEOUT_S)
+    async with Node(config, machine()) as node, client:
+        await node.apply("word", forward=True)
+        assert (await node.query(machine.copy)).counts == {"word": 1}
+        alone = await asyncio.gather(client.query(machine.copy), return_exceptions=True)
+        count, *others = await asyncio.gather(
+            client.query(machine.count, "word"),
+            client.query(machine.copy),
+            anext(client.watch(machine.copy)),
+            return_exceptions=True,
+        )
+    assert count == 1
+    assert [type(each) for each in (*alone, *others)] == 3 * [machine if is_allowed else ForbiddenError]
 
 
 @pytest.mark.ci

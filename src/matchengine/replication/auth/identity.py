@@ -96,6 +96,11 @@ def is_client(identity: str) -> bool:
     return identity.partition(" ")[0] not in ("", AccessRole.NODE.name.lower())
 
 
+def may_act_as(identity: str, role: AccessRole) -> bool:
+    """Whether this identity, as in ``trader alice``, includes the role.  So does ``""``, for no certificates."""
+    return not identity or AccessRole[identity.partition(" ")[0].upper()].includes(role)
+
+
 def node_name(node_id: str) -> str:
     """The name in the certificate of a node: its id without the suffix, as in ``nodeA+5f3a9c01``, of its directory."""
     return node_id.partition("+")[0]

@@ -34,6 +34,7 @@ from matchengine.replication.machines.lookups import without_new_keys
 from matchengine.replication.machines.migrations import Form, Reading, migrations_of, read, require_reachable
 from matchengine.replication.machines.ordering import result_json, sorted_json, state_json
 from matchengine.replication.machines.results import Unencodable, unencodable_in
+from matchengine.replication.machines.returns import Returns, declared_result
 from matchengine.replication.machines.shapes import (
     Description,
     UnknownField,
@@ -129,7 +130,10 @@ class Machine[C, R](msgspec.Struct, eq=False):
 
     @query
     def copy(self) -> Self:
-        """Return a copy of the whole state.  This is a query; for a large state, write narrower queries."""
+        """Return a copy of the whole state.  For a large state, write narrower queries.
+
+        With certificates, this query needs the role admin.  To offer it to viewers, override it with ``@query``.
+        """
         return deepcopy(self)
 
     def query_version(self, method: Callable[..., Any], *arguments: Any) -> object:  # noqa: ARG002 - for subclasses
@@ -235,6 +239,11 @@ class _Result[R]:
             ) from error
 
 
+@cache
+def _declared_result_of(command_type: type) -> _Result[Any]:
+    return _Result(command_type.__name__, declared_result(command_type))
+
+
 class _Query:
     """One method that clients may call.  A request has a value for each parameter, in the order of the signature."""
 
@@ -295,6 +304,9 @@ class MachineCodec[C, R]:
         #: Called with the fields of a restored snapshot that the classes lack; a node logs them.
         self.on_newer_snapshot: Callable[[Sequence[UnknownField]], None] = lambda _fields: None
         self._result: _Result[R] = _Result(f"{self.name}.execute", result)
+        for each in classes_in(command):  # so that a faulty declaration shows before any command has run
+            if Returns in getattr(each, "__mro__", ()):  # a generic class with its arguments is no class
+                _declared_result_of(each)
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
         #: False if the machine uses the name ``query_version`` for a field or a query.
@@ -447,6 +459,14 @@ class MachineCodec[C, R]:
             return None
         return without_new_keys(machine, machine.query_version, asked.method, *arguments)
 
+    def is_for_admins(self, request: bytes) -> bool:
+        """Whether a request asks for the whole state, which the machine's author has not offered."""
+        try:
+            name, _ = _NAME_AND_ARGUMENTS.decode(request)
+        except RecursionError, ValueError:
+            return False
+        return name == "copy" and self._machine.copy is Machine.copy
+
     def _read_query(self, request: bytes) -> tuple[_Query, tuple[Any, ...]]:
         try:
             name, raw = _NAME_AND_ARGUMENTS.decode(request)
@@ -484,11 +504,13 @@ class MachineCodec[C, R]:
             raise TypeError(f"command: {command!r:.80} is not a command of {self.name}: {error}") from None
         return data
 
-    def result_in(self, answer: bytes) -> R:
-        """The result in an answer; RejectedError for a reject, and MachineError for a result of another type."""
+    def result_in(self, answer: bytes, command: object = None) -> R:
+        """The result of ``command``; RejectedError for a reject, and MachineError for a result of another type."""
         if not answer.startswith(_DONE):
             raise _decode_rejection(answer)
-        return self._result.decode(answer[1:])
+        command_type: type = type(command)
+        result: _Result[R] = _declared_result_of(command_type) if isinstance(command, Returns) else self._result
+        return result.decode(answer[1:])
 
     def ask(self, method: Callable[..., Any], *args: object, **kwargs: object) -> tuple[bytes, Callable[[bytes], Any]]:
         """The request that calls ``method`` on a node, and what decodes its answer; TypeError if it is not a query."""

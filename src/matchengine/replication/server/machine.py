@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final, cast
 
 import grpc
 
-from matchengine.errors import RefusedError
+from matchengine.errors import ForbiddenError, RefusedError
 from matchengine.replication.admission.caller import CALLER, CLIENT
-from matchengine.replication.auth.identity import is_client
+from matchengine.replication.auth.identity import AccessRole, is_client, may_act_as
 from matchengine.replication.contracts.state_machine import Queryable
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
 from matchengine.replication.ingress.request_ids import check_request_id
@@ -125,7 +125,7 @@ class MachineService(MachineServicer):
     @unary
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:
         """Read the machine at a linearizable point; UNIMPLEMENTED for one that is not Queryable."""
-        self._require_queries()
+        self._require_queries(request.query, *request.further)
         if request.further:
             return await serve_batch(self._node, request, self._answer)
         index = await self._node.read_index()
@@ -141,13 +141,20 @@ class MachineService(MachineServicer):
             answer, index, is_confirmed = update
             return send(machine_pb2.WatchResponse(answer=answer, index=index, is_confirmed=is_confirmed))
 
-        self._require_queries()
+        self._require_queries(request.query)
         with self._node.admission.subscriptions.counted():
             await self.watches.serve(request.query, send_update)
 
-    def _require_queries(self) -> None:
+    def _require_queries(self, *requests: bytes) -> None:
+        """Raise unless the caller may ask all of these.  A client repeats the queries of a refused batch singly."""
+        name = type(self._inner).__name__
         if not self._is_queryable:
-            raise UnsupportedError(f"query: {type(self._inner).__name__} does not answer queries")
+            raise UnsupportedError(f"query: {name} does not answer queries")
+        if not isinstance(self._inner, Machine) or may_act_as(CALLER.get(), AccessRole.ADMIN):
+            return
+        if any(map(codec_of(type(self._inner)).is_for_admins, requests)):
+            rule = "needs the role admin, unless the machine overrides it with @query"
+            raise ForbiddenError(f"query: {name}.copy returns the whole state, and {rule}; this is {CALLER.get()}")
 
     def _answer(self, request: bytes) -> bytes:
         return self._response(request).answer

@@ -105,9 +105,9 @@ class OwnCommands:
         if refusal is not None:
             raise refusal
 
-    def result_in(self, answer: bytes) -> Any:
+    def result_in(self, answer: bytes, command: object) -> Any:
         """The result in the answer of a typed machine; the answer itself for any other machine."""
-        return answer if self._machine.codec is None else self.codec.result_in(answer)
+        return answer if self._machine.codec is None else self.codec.result_in(answer, command)
 
     async def query(self, timeout_s: float, method: Callable[..., Any], /, *args: object, **kwargs: object) -> Any:
         """The result of one query.  It passes through JSON as a client's does, so it shares nothing with the state."""

@@ -317,7 +317,7 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         With ``all_or_nothing``, up to 1,000 deposits, transfers and withdrawals form a group.  If the exchange refuses
         one of them, nothing moves, and the others have the reason NOT_ATTEMPTED.
 
-        A call with the same ``request_id`` within 60 s returns the first outcomes, also in another client.  It takes up
+        A call with the same ``request_id`` returns the first outcomes, also in another client.  It takes up
         to 1,000 instructions, and raises InvalidArgumentError if they differ from those of the first call.
         """
         waiting = list(map(_shortened, instructions) if consume_invalid else instructions)
