@@ -54,6 +54,22 @@ async def test_a_result_is_read_as_its_command_has_declared(tmp_path):
                 await apply(Lie())
 
 
+class Receipt(Struct, omit_defaults=True):
+    currency: str = "EUR"
+
+
+class Pay(Struct, Returns[Receipt]):
+    pass
+
+
+def test_replicas_compare_a_declared_result_without_its_defaults():
+    class Till(Machine[Pay, object]):
+        def execute(self, command) -> object:
+            return Receipt()
+
+    assert codec_of(Till).compared_answer(b'+{"currency":"EUR"}') == b"+{}"
+
+
 class Vague(Struct, Returns):
     pass
 

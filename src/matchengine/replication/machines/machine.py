@@ -304,9 +304,10 @@ class MachineCodec[C, R]:
         #: Called with the fields of a restored snapshot that the classes lack; a node logs them.
         self.on_newer_snapshot: Callable[[Sequence[UnknownField]], None] = lambda _fields: None
         self._result: _Result[R] = _Result(f"{self.name}.execute", result)
-        for each in classes_in(command):  # so that a faulty declaration shows before any command has run
-            if Returns in getattr(each, "__mro__", ()):  # a generic class with its arguments is no class
-                _declared_result_of(each)
+        # A generic class with its arguments is no class, so ``issubclass`` would raise.
+        self._declaring = [each for each in classes_in(command) if Returns in getattr(each, "__mro__", ())]
+        for each in self._declaring:
+            _declared_result_of(each)  # so that a faulty declaration shows before any command has run
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
         #: False if the machine uses the name ``query_version`` for a field or a query.
@@ -483,7 +484,7 @@ class MachineCodec[C, R]:
     @cached_property
     def comparable(self) -> Comparable:
         """Made late, because only a node needs it."""
-        return Comparable(self._types)
+        return Comparable([*self._types, *map(declared_result, self._declaring)])
 
     def compared_answer(self, answer: bytes) -> bytes:
         """A rejection counts without its text, which a new version of the program may word differently."""
