@@ -27,6 +27,8 @@ from matchengine.replication.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
+from matchengine.replication.sessions.deadlines import with_deadline
+from matchengine.replication.sessions.work import WorkCost
 from matchengine.util.answers import from_chunks
 
 
@@ -335,3 +337,13 @@ def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its
     assert node.told.keys() == payloads.keys()
     assert {key: decode_answer(outcome.result).payload for key, outcome in node.told.items()} == payloads
     assert all(len(data) <= limits.entry_bytes for data in node.proposed)
+
+
+@pytest.mark.parametrize("size_bytes", [56, 120, 1016])
+def test_a_command_is_as_much_work_when_it_is_timed_as_when_it_waits(size_bytes):
+    node = Node()
+    seconds = iter((0, 1))
+    node.machine.work = work = WorkCost(lambda: next(seconds), is_by_size=True)
+    command = with_deadline(SessionCommand(1, 1, 0, bytes(size_bytes)), 2**62)
+    node.apply(commands_envelope([command]))
+    assert work.units_of(len(command.payload)) * work.mean_s == pytest.approx(1)

@@ -5,7 +5,7 @@ from math import inf, nan
 
 import pytest
 
-from matchengine.replication.ingress.turns import LOG_WORK_S, Turns, Verdict, Waiting
+from matchengine.replication.ingress.turns import LOG_WORK_S, ROUND_WORK_S, Turns, Verdict, Waiting
 from matchengine.replication.sessions.work import WorkCost
 
 GO, TOO_LATE, DROPPED = Verdict
@@ -44,6 +44,18 @@ def test_clients_take_turns():
     leader.execute(4)
     assert leader.verdicts == [("a1", GO), ("b1", GO), ("a2", GO), ("a3", GO)]
     assert not leader.turns.lines
+
+
+def test_room_for_one_command_gives_a_whole_round_its_turns():
+    leader = Leader()
+    leader.cost.mean_s = ROUND_WORK_S / 4
+    leader.turns.units_ahead = round(LOG_WORK_S / leader.cost.mean_s)
+    for client in "abcdef":
+        leader.join(client, 1)
+    leader.execute(1)
+    assert leader.verdicts == [(f"{client}1", GO) for client in "abcd"]
+    leader.execute(3)
+    assert len(leader.verdicts) == 4
 
 
 @pytest.mark.parametrize("left_s", [inf, nan])

@@ -156,9 +156,7 @@ class GroupedCommands:
         self._waiting_units += units
         self.turns.units_ahead += units
         self._unanswered += 1
-        # A stand-in is no work, and has to wait for the entries ahead anyway.  So it leaves with the next group.
-        if units or not self._group_commit.in_flight:
-            self._group_commit.request()
+        self._group_commit.request()
 
     def send_waiting(self) -> None:
         """Propose the waiting commands now, so that the next entry cannot overtake them."""
