@@ -127,7 +127,17 @@ def test_every_block_is_a_file_that_is_run():
     assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", "recover.py", "convert.py", *ALONE}
 
 
-ALONE = ("counter.py", "follow.py", "lamp.py", "grow.py", "store_2.py", "migrate.py", "unit.py", "simulate.py")
+ALONE = (
+    "counter.py",
+    "tickets.py",
+    "follow.py",
+    "lamp.py",
+    "grow.py",
+    "store_2.py",
+    "migrate.py",
+    "unit.py",
+    "simulate.py",
+)
 
 
 @pytest.mark.ci

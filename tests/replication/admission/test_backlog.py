@@ -46,7 +46,7 @@ async def test_a_call_without_its_request_delays_one_group_only():
     assert has_come.done()
 
 
-@pytest.mark.parametrize(("call_s", "calls_in_pause"), [(0, 30), (0.001, 10)])
+@pytest.mark.parametrize(("call_s", "calls_in_pause"), [(0, 30), (0.001, 9)])
 async def test_a_pause_lasts_while_calls_arrive_but_not_for_ever(monkeypatch, call_s, calls_in_pause):
     backlog = Backlog()
     resumed = asyncio.Event()

@@ -214,7 +214,7 @@ class Leader(Node):
         self._turns.advance()
 
 
-@pytest.mark.parametrize(("clients", "commit_s"), [(1, 0), (12, 0.08), (200, 0)])
+@pytest.mark.parametrize(("clients", "commit_s"), [(1, 0), (12, 0.08), pytest.param(200, 0, marks=pytest.mark.ci)])
 @pytest.mark.parametrize(("capacity", "is_whole"), [(50, False), (5, False), (200, True), (20, True)])
 async def test_overload_costs_only_the_excess(capacity, is_whole, clients, commit_s):
     leader = Leader(1 / capacity, commit_s, is_whole=is_whole)
