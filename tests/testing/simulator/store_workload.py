@@ -146,6 +146,8 @@ class StoreWorkload:
 
     queries = len(KEYS) + 4 * len(LOCKS) + 1
     watchers = 4
+    #: Its leases are short, and the workloads with request ids that derive from it need steady clocks.
+    skips_time = False
     checkers = (LinearizableKeys, RisingTokens, ExpiringLeases)
 
     def machine(self) -> Store:
@@ -157,7 +159,7 @@ class StoreWorkload:
         return machine.holder(LOCKS[query % len(LOCKS)]) if query < self.queries - 1 else machine.get_prefix(OWNED)
 
     def command(self, chance: Chance, client: int, number: int, known: object) -> bytes:
-        # No two commands may be equal, and some have no field for a text.  JSON allows white space at the end.
+        # LinearizableKeys knows an operation by its bytes, so white space at the end makes each command unique.
         mark = f"{number:b}{client:04b}".translate({ord("0"): " ", ord("1"): "\t"})
         return msgspec.json.encode(chance.choice(self._choices(chance, client, number, known))) + mark.encode()
 

@@ -94,6 +94,8 @@ class Checkers:
         self.oracle = Oracle(context)
         self._elected = elected
         self._acknowledged: Index = 0
+        #: The newest entry with the command of a timer that any node has executed.
+        self.last_timer_index: Index = 0
         self.checkers = [kind(context, self.seen, self.oracle) for kind in kinds if kind.name not in without]
         self._hooks: dict[str, list[Callable[..., None]]] = {
             hook: [getattr(c, hook) for c in self.checkers if hasattr(c, hook)] for hook in _HOOKS
@@ -257,6 +259,7 @@ class Checkers:
         """The machine inside the sessions has executed a command."""
         if entry.client == timers.CLIENT_NAME:
             self.context.count(TIMER_COMMANDS)
+            self.last_timer_index = max(self.last_timer_index, entry.index)
         self._notify("executed", process, entry, answer)
 
     def asked(self, process: SimulatedProcess, command: SessionCommand) -> None:

@@ -29,6 +29,7 @@ from matchengine.testing.simulator.market_operator import (
     set_rules,
 )
 from matchengine.testing.simulator.own_rates import CONTRACT_RATES, RateChanges
+from matchengine.testing.simulator.timeline import HOUR
 from matchengine.testing.simulator.workloads import traded_contracts
 from matchengine.venue.exchange_machine import RecordedExchange
 
@@ -92,7 +93,7 @@ class FuturesDesk(SimulatedClient):
             yield pack_batch(b"".join(self._numbered(each) for each in self._preparations(contracts)))
             return
         if chance.happens(_SKIPS):
-            self.context.skip_an_hour()
+            self.context.skip(HOUR)
         if chance.happens(0.5):
             yield from self._operation(chance.choice(contracts))
         yield from self._rate_changes.draw([each.number for each in contracts])

@@ -1,5 +1,6 @@
 """The rules that a simulation checks after every step; figure 3 of the Raft paper first."""
 
+from collections import Counter
 from pathlib import Path
 from typing import Final
 
@@ -26,6 +27,7 @@ from matchengine.replication.storage.stable import encode
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.fee_rules import ChargedFees
 from matchengine.testing.simulator.feed_rules import FollowedFeeds
 from matchengine.testing.simulator.futures_rules import AuditedFutures, RequiredMargin
@@ -254,28 +256,37 @@ class AcknowledgedKept(Checker):
 
 
 class ExactlyOnce(Checker):
-    """No command is executed at two indexes, or twice at one."""
+    """A command is executed no more often than clients have issued it, and no less often than they were answered."""
 
     name = "exactly once"
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: dict[bytes, Index] = {}
-        #: What each process has executed of the entry at an index.
-        self._newest: dict[SimulatedProcess, tuple[Index, set[bytes]]] = {}
+        self._issued = Counter[bytes]()
+        self._executions = Executions()
+        self._acknowledged = Counter[bytes]()
+
+    def issued(self, _client: SimulatedClient, command: bytes) -> None:
+        """See :class:`Checker`."""
+        self._issued[command] += 1
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
-        """See :class:`Checker`; the commands of timers may be equal and may come twice, and all refusals are equal."""
+        """See :class:`Checker`; the commands of timers may come twice, and no client issues a refusal."""
         if entry.client == timers.CLIENT_NAME or entry.data == REFUSAL:
             return
-        first = self._executed.setdefault(entry.data, entry.index)
-        index, commands = self._newest.get(process, (0, set()))
-        if index != entry.index:
-            commands = set()
-            self._newest[process] = entry.index, commands
-        if first != entry.index or entry.data in commands:
+        if not self._executions.add(process, entry):
+            return
+        # A command that was issued inside a message with keys reaches the machine without them, and is unique.
+        issued = self._issued.get(entry.data, 1)
+        if self._executions.count(entry.data) > issued:
+            first = self._executions.first_index(entry.data)
             self.broken(f"{process.id} executes the command of entry {first} at {entry.index} again")
-        commands.add(entry.data)
+
+    def acknowledged(self, client: SimulatedClient, ticket: Ticket, _sequence: int, _answer: SessionAnswer) -> None:
+        """See :class:`Checker`; that a command is executed at all is the rule of :class:`AcknowledgedKept`."""
+        self._acknowledged[ticket.command] += 1
+        if 0 < self._executions.count(ticket.command) < self._acknowledged[ticket.command]:
+            self.broken(f"{client.id} is answered for its command {ticket.number}, but only an equal one was executed")
 
 
 class LinearizableReads(Checker):

@@ -1,15 +1,18 @@
 """Rules of sessions: those in use last, idle ones end, and the bytes of their answers are counted correctly."""
 
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from typing import Final
 
 from matchengine.errors import MatchEngineError, SessionExpiredError, SessionRolledBackError
 from matchengine.replication.contracts.scheduler import MAX_WAIT_S
+from matchengine.replication.ingress import timers
+from matchengine.replication.machines.machine import REFUSAL
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.gateway_requests import KEYED_SESSIONS
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, commands_in
@@ -170,20 +173,30 @@ class RefusedCommands(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: set[bytes] = set()
-        self._refused: set[bytes] = set()
+        self._issued = Counter[bytes]()
+        self._refused = Counter[bytes]()
+        self._executions = Executions()
+
+    def issued(self, _client: SimulatedClient, command: bytes) -> None:
+        """See :class:`Checker`."""
+        self._issued[command] += 1
 
     def turned_away(self, client: SimulatedClient, ticket: Ticket) -> None:
         """See :class:`Checker`."""
-        if ticket.command in self._executed:
+        self._refused[ticket.command] += 1
+        if self._is_executed_too_often(ticket.command):
             self.broken(f"{client.id} is told that its command {ticket.number} is refused, but it was executed")
-        self._refused.add(ticket.command)
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
-        """See :class:`Checker`."""
-        if entry.data in self._refused:
+        """See :class:`Checker`; a timer may send the same command as a client."""
+        if entry.client == timers.CLIENT_NAME or entry.data == REFUSAL:
+            return
+        if self._executions.add(process, entry) and self._is_executed_too_often(entry.data):
             self.broken(f"{process.id} executes a refused command at {entry.index}")
-        self._executed.add(entry.data)
+
+    def _is_executed_too_often(self, command: bytes) -> bool:
+        refused = self._refused[command]
+        return refused > 0 and self._executions.count(command) > self._issued[command] - refused
 
 
 def idle_longer_than(process: SimulatedProcess, duration_us: int) -> list[int]:

@@ -13,8 +13,6 @@ from typing import Final
 import msgspec
 
 from matchengine.replication.machines.ordering import state_json
-from matchengine.replication.machines.timers import timers_of
-from matchengine.testing.simulator.checkers import TIMER_COMMANDS
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.faults import ALL, Fault
 from matchengine.testing.simulator.host import End
@@ -37,6 +35,7 @@ from matchengine.testing.simulator.oracle import digest
 from matchengine.testing.simulator.schedule import Schedule
 from matchengine.testing.simulator.session_rules import idle_longer_than
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
+from matchengine.testing.simulator.time_lapse import SKIPS, TimeLapse
 from matchengine.testing.simulator.timeline import SECOND, WORLD, Timeline
 from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
@@ -55,6 +54,8 @@ _ANSWERED_US: Final = 10 * SECOND
 _REPAIRED_US: Final = 20 * SECOND
 #: Timers that are due within this time after the last command of a client are waited for.
 _TIMERS_US: Final = 5 * SECOND
+#: How often the clocks skip to the next timer, once the clients rest.  A lease may need several checks before it ends.
+_FINAL_SKIPS: Final = 12
 #: Whether sessions that are idle for longer end is not waited for.
 _LONGEST_IDLE_US: Final = 20 * SECOND
 DEFAULT_STEPS: Final = 20_000
@@ -141,6 +142,7 @@ class _Simulation:
     def __init__(self, world: World, plan: Plan) -> None:
         self._world = world
         self._plan = plan
+        self._time_lapse = TimeLapse(world)
         self.faults: Sequence[tuple[int, int, str]] = ()
 
     def run(self) -> None:
@@ -148,7 +150,7 @@ class _Simulation:
         world.start()
         schedule = Schedule(world, plan.faults, None if plan.keep is None else frozenset(plan.keep))
         self.faults = schedule.log
-        world.timeline.run_to(plan.steps)
+        self._time_lapse.run_to(plan.steps)
         schedule.stop()
         world.note(WORLD, "the faults are over")
         world.sleeps = False
@@ -209,7 +211,9 @@ class _Simulation:
 
         if self._comes_true(all_have_answers, bound, "a client gets no answers"):
             world.is_closing = True
+            closed_at = world.timeline.now
             self._wait_for_timers()
+            bound += world.timeline.now - closed_at
             world.are_timers_stopped = True
             if self._catch_up(bound):
                 self._compare()
@@ -220,24 +224,36 @@ class _Simulation:
                 self._ask_a_restarted_node()
 
     def _wait_for_timers(self) -> None:
-        """Check that the timers that are due soon apply their commands, once no client sends any."""
-        world = self._world
-        if not (alarms := timers_of(world.checkers.oracle.user).values()):
+        """Check that the timers apply their commands, once no client sends any."""
+        timeline, time_lapse = self._world.timeline, self._time_lapse
+        if not time_lapse.has_timers:
             return
-        self._comes_true(self._clients_rest, world.timeline.now + RECOVERY_US, "a client gets no answers")
-        horizon = world.timeline.now + _TIMERS_US
+        self._comes_true(self._clients_rest, timeline.now + RECOVERY_US, "a client gets no answers")
+        for _ in range(_FINAL_SKIPS if time_lapse.is_on else 0):
+            if (alarm_ns := time_lapse.next_alarm_ns()) is None:
+                break
+            time_lapse.skip_towards(alarm_ns)
+            self._wait_for_a_timer(timeline.now + _TIMERS_US)
+        horizon = timeline.now + _TIMERS_US
+        while timeline.now < horizon and self._is_timer_due_by(horizon):
+            self._wait_for_a_timer(horizon)
 
-        def is_one_due() -> bool:
-            leader, ahead_ns = world.leader(), (horizon - world.timeline.now) * 1000
-            times = [alarm[0] for ask in alarms if (alarm := world.program.run(ask))]
-            return any(leader is None or time <= leader.now_ns() + ahead_ns for time in times)
+    def _wait_for_a_timer(self, horizon: int) -> None:
+        """Check that one more command of a timer is executed, if one is due by this moment."""
+        checkers = self._world.checkers
+        before = checkers.last_timer_index
 
-        def has_fired(before: int) -> bool:
-            return world.counts[TIMER_COMMANDS] > before or not is_one_due()
+        def has_fired() -> bool:
+            return checkers.last_timer_index > before or not self._is_timer_due_by(horizon)
 
-        while world.timeline.now < horizon and is_one_due():
-            fires = partial(has_fired, world.counts[TIMER_COMMANDS])
-            self._comes_true(fires, horizon + _ANSWERED_US, "a timer is due and applies no command", TIMERS)
+        self._comes_true(has_fired, horizon + _ANSWERED_US, "a timer is due and applies no command", TIMERS)
+
+    def _is_timer_due_by(self, moment: int) -> bool:
+        world = self._world
+        if (alarm_ns := self._time_lapse.next_alarm_ns()) is None:
+            return False
+        leader = world.leader()
+        return leader is None or alarm_ns <= leader.now_ns() + (moment - world.timeline.now) * 1000
 
     def _wait_for_watchers(self) -> None:
         world = self._world
@@ -310,6 +326,7 @@ class _Simulation:
             leader is None
             or leader.process is None
             or world.counts[Fault.CLOCK_JUMP]
+            or world.counts[SKIPS]
             or world.session_idle_us > _LONGEST_IDLE_US
         ):
             return leader is not None

@@ -2,10 +2,11 @@
 
 from matchengine.errors import UnstorableStateError
 from matchengine.replication.machines.machine import Machine
-from matchengine.replication.raft.types import Entry, Index
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.checked_machine import require_snapshot
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
@@ -19,14 +20,12 @@ class StorableState(Checker):
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
         #: All nodes have the same state after a command, so the first to execute it is enough.
-        self._checked: set[tuple[Index, bytes]] = set()
+        self._executions = Executions()
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
         """See :class:`Checker`."""
-        command = (entry.index, entry.data)
-        if not isinstance(process.user, Machine) or command in self._checked:
+        if not isinstance(process.user, Machine) or not self._executions.add(process, entry):
             return
-        self._checked.add(command)
         try:
             self.context.program.run(require_snapshot, process.user)
         except UnstorableStateError as error:

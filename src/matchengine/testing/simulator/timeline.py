@@ -9,6 +9,7 @@ from typing import Any, Final
 
 MS: Final = 1_000
 SECOND: Final = 1_000_000
+HOUR: Final = 3600 * SECOND
 #: When wall clocks begin, in nanoseconds since the epoch: five seconds before midnight, UTC, so that a day ends.
 EPOCH_NS: Final = 1_700_006_395 * 1000 * SECOND
 
