@@ -147,6 +147,14 @@ groups:
           summary: "{{ $labels.instance }} cannot take a snapshot, so its log grows on disk and in memory"
           action: "`matchengine cluster status` names the field. Correct the program before memory runs out (docs/guides/library-cluster.md)."
 
+      - alert: MatchengineTimerFails
+        expr: matchengine_timers_failing > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} leads, but a timer of its machine fails and sends no command"
+          action: "`matchengine cluster status` names the timer, and the node's log has the error. Correct the program."
+
       - alert: MatchengineLeaderJobFailed
         expr: matchengine_leader_jobs_failed > 0
         for: 1m

@@ -177,6 +177,7 @@ CASES = {
     # The second has recovered.
     "UnstorableState": (three("state_is_unstorable", "0x40", "1x40"), three("state_is_unstorable", "1x20 0x20")),
     # The second has failed just before its node lost the leadership.
+    "TimerFails": (three("timers_failing", "0x40", "1x40"), three("timers_failing", "0x39 1")),
     "LeaderJobFailed": (three("leader_jobs_failed", "0x40", "1x40"), three("leader_jobs_failed", "0x39 1")),
     "LeaderJobKeepsFailing": (
         three("leader_job_restarts_total", "0x40", "0+1x40"),

@@ -51,6 +51,10 @@ def _troubles(node: MemberStatus, found: ClusterStatus) -> list[str]:
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
     if node.snapshot_fault:
         texts.append(f"takes no snapshot, so its log grows until the program is corrected: {node.snapshot_fault}")
+    texts += (
+        f"the timer {name} fails, so its command is not applied; the node's log has the error"
+        for name in node.failing_timers
+    )
     if node.certificate_ends_at:
         own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
         texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)

@@ -120,6 +120,7 @@ def _degraded_lines(found: ClusterStatus) -> list[str]:
         "with a wrong clock": [node for node in found.voters if has_wrong_clock(node)],
         "that cannot take a snapshot": [node for node in found.voters if node.snapshot_fault],
         "that have lost files of their log": [node for node in found.voters if node.log_fault],
+        "with a timer that fails": [node for node in found.voters if node.failing_timers],
     }
     lines = [f"voters {trouble}: {', '.join(map(_name, voters))}" for trouble, voters in troubled.items() if voters]
     if found.have_commits_stopped:

@@ -6,17 +6,21 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from copy import deepcopy
+from functools import cache
 from itertools import count
-from typing import Any, Concatenate, Final, cast
+from typing import Any, Concatenate, Final, cast, overload
 
 from matchengine.errors import DivergedError, MachineError, RejectedError, UnstorableStateError
 from matchengine.replication.contracts.levels import newest_levels
 from matchengine.replication.contracts.program_context import ProgramContext
 from matchengine.replication.ingress.timers import CLIENT_NAME
 from matchengine.replication.machines.machine import Machine, codec_of
+from matchengine.replication.machines.migrations import Form
 from matchengine.replication.machines.ordering import result_json, state_json
+from matchengine.replication.machines.returns import Returns, declared_result
 from matchengine.replication.machines.timers import Alarms, timers_of
 from matchengine.replication.raft.types import Entry
+from matchengine.testing.module_state import ModuleState
 
 _CAUSES: Final = (
     "The usual causes are the order of a set, `is` with an object outside the state, data outside the fields, a clock "
@@ -51,6 +55,7 @@ class CheckedMachine[C, R]:
         self._start: Machine[C, R] | None = None
         with suppress(TypeError):  # a machine with its own snapshots may hold a connection or a lock
             self._start = deepcopy(machine)
+        self._module_state = ModuleState(self._codec.class_state.classes)
         self._timers = timers_of(machine)
         self._alarms = Alarms(self._timers, self._context, _raise_timer_fault)
         self._ask_timers()
@@ -73,13 +78,22 @@ class CheckedMachine[C, R]:
             )
         self._level = newest if level is None else level
 
-    def apply(self, command: C, *, appended_at: int | None = None, client: str = "") -> R:
-        """Execute one command and return its result.
+    @overload
+    def apply[T](self, command: Returns[T], *, appended_at: int | None = None, client: str = "") -> T: ...
+
+    @overload
+    def apply(self, command: C, *, appended_at: int | None = None, client: str = "") -> R: ...
+
+    def apply(self, command: Any, *, appended_at: int | None = None, client: str = "") -> Any:
+        """Execute one command and return its result, which a command may declare with ``Returns``.
 
         ``appended_at`` sets the clock, in nanoseconds since the epoch.  No timer fires meanwhile, as in a cluster that
-        has paused.  Raises RejectedError if the machine rejects the command, and UnstorableStateError, which names the
-        field, if no snapshot can hold the state after it, as when it has changed a class attribute.  Raises
-        DivergedError if the twin gets another result or another state, and MachineError if a timer fails afterwards.
+        has paused.
+
+        Raises RejectedError if the machine rejects the command.  Raises UnstorableStateError, which names the place, if
+        no snapshot can hold the state after it, as when it has changed a class attribute or a module's variable.
+        Raises DivergedError if the twin gets another result or another state.  Raises MachineError if the result does
+        not have the declared type, or if a timer fails afterwards.
         """
         data = self._codec.encode(command)
         if appended_at is not None:
@@ -118,7 +132,8 @@ class CheckedMachine[C, R]:
             # Machine.query would take some of the changes back.
             answer = self._codec.answer_query(self._machine, request)
         if twin is not None:
-            self._require_same_answer(action, answer, lambda: twin.query(request), self._codec.comparable.json)
+            of_twin = _outcome_of(lambda: twin.query(request))
+            self._require_same_answer(action, answer, of_twin, self._codec.comparable.json)
         return cast("T", decode(answer))
 
     def _execute(self, command: C, data: bytes, client: str) -> R:
@@ -133,15 +148,32 @@ class CheckedMachine[C, R]:
             is_checked=True,
         )
         self._codec.class_state.accept_settings()  # a test may change a constant between commands
+        action = f"the command {command!r:.80}"
         twin = self._restored_twin()
+        of_twin = None if twin is None else self._try_on(twin, entry, action)
         answer = self._answer(self._machine, entry)
         require_snapshot(self._machine)
-        if twin is not None:
-            action = f"the command {command!r:.80}"
-            self._require_same_answer(action, answer, lambda: self._answer(twin, entry), self._codec.compared_answer)
+        if twin is not None and of_twin is not None:
+            self._require_same_answer(action, answer, of_twin, self._codec.compared_answer)
             self._require_same_state(action, twin)
         self._ask_timers()
-        return self._codec.result_in(answer)
+        result = self._codec.result_in(answer, command)
+        if isinstance(command, Returns):
+            _require_whole_result(type(command), answer, result)
+        return result
+
+    def _try_on(self, twin: Machine[C, R], entry: Entry, action: str) -> bytes | Exception:
+        """The twin's answer or error; raises UnstorableStateError if the command changes data outside the twin.
+
+        The twin runs first, because a test's variables may refer to the state of the machine itself.
+        """
+        self._module_state.before_command()
+        outcome = _outcome_of(lambda: self._answer(twin, entry))
+        if fault := self._codec.class_state.fault():
+            raise UnstorableStateError(f"snapshot of {self._codec.name}: {fault}")
+        if fault := self._module_state.fault():
+            raise UnstorableStateError(f"{action} {fault}")
+        return outcome
 
     def _apply_due_commands(self) -> list[C]:
         commands: list[C] = []
@@ -193,13 +225,11 @@ class CheckedMachine[C, R]:
         return twin
 
     def _require_same_answer(
-        self, action: str, answer: bytes, ask_twin: Callable[[], bytes], compared: Callable[[bytes], bytes]
+        self, action: str, answer: bytes, other: bytes | Exception, compared: Callable[[bytes], bytes]
     ) -> None:
         twin = f"a {self._codec.name} that is restored from a snapshot"
-        try:
-            other = ask_twin()
-        except Exception as error:
-            raise DivergedError(f"{action} raises {error!r} only on {twin}. {_CAUSES}") from error
+        if isinstance(other, Exception):
+            raise DivergedError(f"{action} raises {other!r} only on {twin}. {_CAUSES}") from other
         if compared(answer) != compared(other):
             raise DivergedError(f"{action} answers {answer!r:.200}, but {other!r:.200} on {twin}. {_CAUSES}")
 
@@ -216,6 +246,27 @@ class CheckedMachine[C, R]:
             with suppress(TypeError):  # an unset field, or one that only the machine's own snapshot can hold
                 parts[f"{self._codec.name}.{name}"] = self._codec.comparable.json(encode(getattr(machine, name)))
         return parts
+
+
+def _outcome_of(ask: Callable[[], bytes]) -> bytes | Exception:
+    try:
+        return ask()
+    except Exception as error:  # noqa: BLE001 - it is reported if the machine itself does not raise
+        return error
+
+
+def _require_whole_result(command_type: type, answer: bytes, result: object) -> None:
+    """A record of another class can be decoded as the declared one, which drops its other fields."""
+    if unknown := _result_form(command_type).unknown_fields(answer[1:], result):
+        raise MachineError(
+            f"{command_type.__name__} has run, but its result does not have the declared type, which lacks the field "
+            f"{unknown[0]}. Correct execute, or the command's Returns"
+        )
+
+
+@cache
+def _result_form(command_type: type) -> Form:
+    return Form(declared_result(command_type))
 
 
 def _raise_timer_fault(name: str, error: Exception) -> None:

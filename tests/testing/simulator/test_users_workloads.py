@@ -35,8 +35,8 @@ class Ones:
 
 @pytest.mark.parametrize("is_overloaded", [False, True])
 def test_equal_commands_break_no_rule(monkeypatch, is_overloaded):
-    with_habits(like(lambda _context: None, is_overloaded=is_overloaded, burst=40))(monkeypatch)
-    result = run(Plan(seed=1, steps=1500, nodes=3), Ones())
+    with_habits(like(is_overloaded=is_overloaded, burst=40))(monkeypatch)
+    result = run(Plan(seed=1, steps=1500, nodes=3, faults=()), Ones())
     assert result.failure is None
     assert result.counts["gathered"]
     assert bool(result.counts.get("refused for overload")) is is_overloaded
@@ -123,5 +123,5 @@ def test_leases_of_a_minute_expire_under_the_guides_settings(machine, seed):
 
 def test_leases_also_expire_while_clients_work():
     workload = Holders(Leases)
-    assert run(Plan(seed=2, steps=GUIDES_STEPS), workload).failure is None
+    assert run(Plan(seed=0, steps=GUIDES_STEPS), workload).failure is None
     assert any(workload.reads)

@@ -102,6 +102,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     followers), ``durable_index`` (the last entry on disk) and, with a metrics port, ``log`` and ``traffic``.
     ``snapshot_fault`` names the field that no snapshot can hold, while the log grows for that reason; else it is empty.
     ``log_fault`` says which files of the log are lost, and the remedy, while they could not be written again.
+    On the leader, ``failing_timers`` names the machine's timers that raise or return something invalid.
     Only the backend ``matchengine`` reports ``previous_configuration``, while the latest may not be committed.
     """
 
@@ -118,6 +119,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     snapshot_fault: str = ""
     log_fault: str = ""
     previous_configuration: Configuration = Configuration()
+    failing_timers: tuple[str, ...] = ()
 
 
 class Listener(Protocol):

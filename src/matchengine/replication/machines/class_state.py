@@ -100,11 +100,11 @@ class ClassState:
     """Watches ``classes``, which are a machine and the records in its types, for all such machines in the process."""
 
     def __init__(self, classes: Iterable[Any]) -> None:
-        self._classes = list(dict.fromkeys(get_origin(each) or each for each in classes))
-        self._namespaces = [vars(owner) for each in self._classes for owner in _owners_of(each)]
+        self.classes = list(dict.fromkeys(get_origin(each) or each for each in classes))
+        self._namespaces = [vars(owner) for each in self.classes for owner in _owners_of(each)]
         self._namespace_sizes: list[int] = []
         #: By their names in messages.
-        self._places = dict(place for each in self._classes for place in _mutable_defaults_of(each))
+        self._places = dict(place for each in self.classes for place in _mutable_defaults_of(each))
         self._has_begun = False
 
     def accept_settings(self) -> None:
@@ -137,7 +137,7 @@ class ClassState:
     def _find_new_places(self) -> None:
         sizes = list(map(len, self._namespaces))
         if sizes != self._namespace_sizes or not self._has_begun:
-            self._places = dict(place for each in self._classes for place in _attributes_of(each)) | self._places
+            self._places = dict(place for each in self.classes for place in _attributes_of(each)) | self._places
             self._namespace_sizes = sizes
 
 
@@ -147,7 +147,7 @@ def _owners_of(kind: Any) -> list[type]:
 
 def _attributes_of(kind: Any) -> Iterator[tuple[str, _Place]]:
     owners = _owners_of(kind)
-    declared = {*field_names(kind), *(name for each in owners for name in _class_variables_of(each))}
+    declared = {*field_names(kind), *(name for each in owners for name in class_variables_of(each))}
     for owner in owners:
         for name, value in vars(owner).copy().items():
             is_method = hasattr(type(value), "__get__") and not is_data(value)
@@ -155,7 +155,8 @@ def _attributes_of(kind: Any) -> Iterator[tuple[str, _Place]]:
                 yield f"the class attribute {owner.__name__}.{name}", _Place(vars(owner), name, _DECLARE)
 
 
-def _class_variables_of(kind: type) -> Iterator[str]:
+def class_variables_of(kind: type) -> Iterator[str]:
+    """The names that the class itself annotates with ``ClassVar``, which says that they are no state."""
     # Evaluating them would fail at a name that only type checkers import.
     annotations = get_annotations(kind, format=Format.FORWARDREF)
     return (name for name, annotation in annotations.items() if "ClassVar" in str(annotation))

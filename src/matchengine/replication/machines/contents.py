@@ -45,13 +45,13 @@ def _is_class_of_data(kind: Any) -> bool:
         return True
     is_code = any("__call__" in vars(each) or "__get__" in vars(each) for each in kind.__mro__)
     compares_by_value = inspect.getattr_static(kind, "__eq__") is not object.__eq__
-    return not is_code and (compares_by_value or _is_own(kind))
+    return not is_code and (compares_by_value or is_own(kind.__module__))
 
 
-def _is_own(kind: type) -> bool:
-    """Whether the class is the program's, and not from an installed library."""
-    file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
-    return is_of_program(kind.__module__) and not any(directory in file for directory in _INSTALLED)
+def is_own(module: str) -> bool:
+    """Whether the module is the program's, and not from an installed library."""
+    file = getattr(sys.modules.get(module), "__file__", None) or ""
+    return is_of_program(module) and not any(directory in file for directory in _INSTALLED)
 
 
 class _Visit(NamedTuple):
@@ -138,7 +138,7 @@ def contents_of(value: object) -> Contents:
 
 
 def _may_be_lazy(kind: type) -> bool:
-    return issubclass(kind, dict) and kind.__getitem__ is not dict.__getitem__ and not _is_own(kind)
+    return issubclass(kind, dict) and kind.__getitem__ is not dict.__getitem__ and not is_own(kind.__module__)
 
 
 def _parts_of(kind: Any, group: list[Any]) -> list[object]:

@@ -61,8 +61,8 @@ class Alarms:
         self._timers = timers
         self._context = context
         self._on_fault = on_fault
-        #: The error of each timer whose last call has failed, by the timer's name.
-        self.faults: dict[str, str] = {}
+        #: The names of the timers whose last call has failed.
+        self.failing = set[str]()
         self._due_ns: dict[Alarm, int] = {}
 
     def refresh(self) -> None:
@@ -86,9 +86,9 @@ class Alarms:
         try:
             alarm = self._context.run(self._timers[name])
         except Exception as error:  # noqa: BLE001 - as in a query, the state is unchanged and the node can continue
-            if name not in self.faults:
+            if name not in self.failing:
                 self._on_fault(name, error)
-            self.faults[name] = f"{type(error).__name__}: {error}"
+                self.failing.add(name)
             return None
-        self.faults.pop(name, None)
+        self.failing.discard(name)
         return alarm

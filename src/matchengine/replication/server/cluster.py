@@ -141,6 +141,7 @@ class ClusterService(ClusterServicer):
             awaited_voters=self._node.group.recalling.awaited,
             applied_outline=[cluster_pb2.AppliedEntry(**asdict(each)) for each in outline],
             log_fault=status.log_fault,
+            failing_timers=status.failing_timers,
             predecessors=self._node.group.predecessors,
             history=history_of(status, has_debt=has_debt) if request.history else None,
         )

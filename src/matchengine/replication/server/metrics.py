@@ -141,6 +141,8 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     yield family("snapshot_index", "The last entry of the newest snapshot.", status.snapshot_index)
     text = "1 while no snapshot can hold the state of this node's machine, so that its log grows."
     yield family("state_is_unstorable", text, bool(status.snapshot_fault))
+    text = "On the leader: timers of the machine that fail, so that their commands are not applied."
+    yield family("timers_failing", text, len(status.failing_timers))
     if status.last_contact_ms is not None:
         text = "Time since the last message from a leader; 0 on the leader."
         yield family("leader_contact_seconds", text, status.last_contact_ms / 1000)

@@ -21,6 +21,7 @@ async def run_timers(node: RaftNode) -> None:
     if not (of_machine := timers_of(machine.inner)):
         return
     alarms = Alarms(of_machine, machine.context, _log_fault)
+    node.group.failing_timers = alarms.failing
     timers = Timers(node, machine, alarms, node.group.now_ns, draw_session_id)
     while True:
         await asyncio.sleep(INTERVAL_S)

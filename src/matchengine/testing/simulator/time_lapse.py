@@ -7,15 +7,14 @@ changes only the stamps of entries.  It is no event of the timeline, and takes n
 from typing import Final
 
 from matchengine.replication.machines.timers import timers_of
-from matchengine.testing.simulator.timeline import HOUR, MS, SECOND, WORLD
+from matchengine.testing.simulator.timeline import HOUR, SECOND, WORLD
 from matchengine.testing.simulator.world import World
 
 SKIPS: Final = "skips of all clocks"
 #: The steps between two skips, while there are faults.
 _GAP_STEPS: Final = (50, 250)
 #: In some runs most leases are renewed in time, and in others most expire.
-_MAX_SKIPS_US: Final = (10 * SECOND, 30 * SECOND, 120 * SECOND)
-_MIN_SKIP_US: Final = 100 * MS
+_MAX_SKIPS_US: Final = (10 * SECOND, 20 * SECOND, 60 * SECOND)
 #: A timer that is always due soon may watch over something that takes much longer.
 _MIN_FINAL_SKIP_US: Final = 10 * SECOND
 
@@ -37,7 +36,7 @@ class TimeLapse:
             max_skip_us = chance.choice(_MAX_SKIPS_US)
             while (next_skip := timeline.steps + chance.randrange(*_GAP_STEPS)) < steps:
                 timeline.run_to(next_skip)
-                self._skip(chance.skewed(_MIN_SKIP_US, max_skip_us))
+                self._skip(chance.randrange(1, max_skip_us))
         timeline.run_to(steps)
 
     def next_alarm_ns(self) -> int | None:

@@ -76,6 +76,8 @@ class MemberStatus(msgspec.Struct, frozen=True):
     awaited_voters: tuple[str, ...] = ()
     #: Says which files of the node's log are lost, or is empty.
     log_fault: str = ""
+    #: On the leader: the names of the machine's timers that fail.
+    failing_timers: tuple[str, ...] = ()
 
     @property
     def answers(self) -> bool:

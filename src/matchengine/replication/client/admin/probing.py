@@ -229,6 +229,7 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         commit_stall_ms=status.commit_stall_ms,
         awaited_voters=tuple(status.awaited_voters),
         log_fault=status.log_fault,
+        failing_timers=tuple(status.failing_timers),
     )
 
 
