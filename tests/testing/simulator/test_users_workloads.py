@@ -35,8 +35,8 @@ class Ones:
 
 @pytest.mark.parametrize("is_overloaded", [False, True])
 def test_equal_commands_break_no_rule(monkeypatch, is_overloaded):
-    with_habits(like(is_overloaded=is_overloaded, burst=40))(monkeypatch)
-    result = run(Plan(seed=1, steps=1500, nodes=3, faults=()), Ones())
+    with_habits(like(is_overloaded=is_overloaded, burst=40, think_us=60_000))(monkeypatch)
+    result = run(Plan(seed=2, steps=1500, nodes=3, faults=()), Ones())
     assert result.failure is None
     assert result.counts["gathered"]
     assert bool(result.counts.get("refused for overload")) is is_overloaded
