@@ -136,6 +136,7 @@ ALONE = (
     "store_2.py",
     "migrate.py",
     "unit.py",
+    "unit_time.py",
     "simulate.py",
 )
 
