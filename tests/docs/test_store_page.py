@@ -10,7 +10,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
 from tests.docs.test_library_page import TIMEOUT_S, run_process, wait_for_nodes
 
-from matchengine import Node, NodeConfig, RejectedError
+from matchengine import Node, NodeConfig, RejectedError, restore
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import Store, StoreClient
 
@@ -47,7 +47,7 @@ def test_the_programs_print_what_the_page_says(tmp_path):
 async def test_a_restored_store_has_its_keys_and_repeats_no_token(tmp_path, monkeypatch):
     old, new = free_addresses(2)
     (block,) = run_by(__file__, "docs/guides/library-cluster.md")
-    back_up, restore = block.changed({"127.0.0.1:7001": old, "127.0.0.1:7004": new}).text.splitlines()
+    back_up, restore_line = block.changed({"127.0.0.1:7001": old, "127.0.0.1:7004": new}).text.splitlines()
 
     async def run(line):
         done = await asyncio.to_thread(run_process, *line.split()[1:])
@@ -65,10 +65,14 @@ async def test_a_restored_store_has_its_keys_and_repeats_no_token(tmp_path, monk
         async with store.lock("report", ttl_s=3600) as held:
             tokens.append(held.token)
 
-    # The second time, the restored cluster is lost as well, and the same backup is all that there is.
-    for directory in ("data-d", "data-again"):
-        await run(restore.replace(" data-d", f" {directory}"))
-        restored = Node(NodeConfig("d", new, tmp_path / directory), Store())
+    # Each restored cluster is lost as well, and the same backup is all that there is.
+    for directory in ("data-d", "data-python", "data-again"):
+        config = NodeConfig("d", new, tmp_path / directory)
+        if directory == "data-python":
+            restore("store.backup", config, Store())
+        else:
+            await run(restore_line.replace(" data-d", f" {directory}"))
+        restored = Node(config, Store())
         async with restored, StoreClient(new, timeout_s=TIMEOUT_S) as store:
             assert [found.value for found in await store.get_prefix("")] == ["red", "here"]
             async with store.lock("report", ttl_s=3600, timeout_s=0) as held:

@@ -13,7 +13,7 @@ from library_nodes import TIMEOUT_S, Cluster
 import waiting
 from async_waiting import until
 from matchengine import Entry, RefusedError, RejectedError, SessionExpiredError
-from matchengine.store import Acquire, Expire, Grant, KeepAlive, Put, Store, StoreClient, machine
+from matchengine.store import Acquire, Expire, Grant, KeepAlive, Put, Store, StoreClient
 from matchengine.store.machine import LEASE_CHECKS
 from tiers import nightly
 
@@ -73,7 +73,7 @@ def test_a_renewal_after_each_pause_keeps_the_lease_for_its_full_time():
 
 @pytest.mark.parametrize("per_pass", [0, 1000])
 def test_no_lease_ends_early_whenever_expire_comes_and_the_level_rises(per_pass, monkeypatch):
-    monkeypatch.setattr(machine, "_DELETES_PER_PASS", per_pass)
+    monkeypatch.setattr("matchengine.replication.machines.leases._INSERTS_PER_PASS", per_pass)
     chance = random.Random(1)
     store = Store()
     promised_ms = {}

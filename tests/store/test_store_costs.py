@@ -108,7 +108,7 @@ class CountingList(list):
     moved = 0
 
     def __delitem__(self, index):
-        self.moved += len(self) - index
+        self.moved += len(self) - (index.stop if isinstance(index, slice) else index)
         super().__delitem__(index)
 
     def __setitem__(self, span, items):

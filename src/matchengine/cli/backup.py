@@ -42,7 +42,6 @@ from matchengine.replication.storage.backup_file import (
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.replication.storage.streamed_files import streamed_files
 from matchengine.store import Store
-from matchengine.store.restoring import fence_off_old_cluster
 from matchengine.util.printable import printable
 from matchengine.util.shielding import shield
 from matchengine.util.system import command_line
@@ -281,7 +280,6 @@ def restore(
         with checked_backup(file) as opened:
             machine = _load_either(opened, exchange, store)
             if machine.inner is store:
-                fence_off_old_cluster(store)
                 done = opened.found_cluster(config, machine)
             else:
                 done = opened.found_cluster(config, machine, add_journal)

@@ -17,8 +17,11 @@ def restore[M: StateMachine](
     """Create the data directory of a new cluster's first node from a file that ``matchengine backup`` has written.
 
     ``config`` needs an id that the old cluster did not have, and an empty directory.  ``machine`` must be new, and has
-    the restored state afterwards; start the node with another new one.  ``prepare(machine)`` may change that state
-    before it is written, for example to skip ids that were issued after the backup.  The call blocks.
+    the restored state afterwards; start the node with another new one.  The call blocks.
+
+    A machine that issues ids or tokens skips those issued after the backup in a method
+    ``fence_off_old_cluster(now_ns)``, as the store does.  That method is called with the time since the Unix epoch.
+    Then ``prepare(machine)`` may change the state further, before it is written.
 
     The fields of a :class:`matchengine.Machine` may have other types than in the backup.  A :func:`migration` from the
     backup's types converts them; without one, each value is decoded as its new type.

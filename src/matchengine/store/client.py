@@ -20,10 +20,8 @@ from time import monotonic
 from typing import Any, Final, Self, SupportsIndex
 from uuid import uuid4
 
-from matchengine import MachineClient, MatchEngineError, SessionExpiredError, StoppedError, UnknownOutcomeError
+from matchengine import Leases, MachineClient, MatchEngineError, SessionExpiredError, StoppedError, UnknownOutcomeError
 from matchengine.store.machine import (
-    MAX_TTL_MS,
-    MIN_TTL_MS,
     Acquire,
     Command,
     Delete,
@@ -413,6 +411,6 @@ def _token(fence: SupportsIndex | None) -> int | None:
 
 
 def _ttl_ms(ttl_s: float) -> int:
-    if not MIN_TTL_MS <= ttl_s * 1000 <= MAX_TTL_MS:
-        raise ValueError(f"ttl_s: {ttl_s} is not from {MIN_TTL_MS / 1000} to {MAX_TTL_MS // 1000}")
+    if not Leases.MIN_TTL_MS <= ttl_s * 1000 <= Leases.MAX_TTL_MS:
+        raise ValueError(f"ttl_s: {ttl_s} is not from {Leases.MIN_TTL_MS / 1000} to {Leases.MAX_TTL_MS // 1000}")
     return round(ttl_s * 1000)

@@ -3,33 +3,24 @@
 Rules of this file.  A lease's id is the revision at which it was granted, and a lock passes from lease to lease in the
 order of their ids.  The id of the holder's lease therefore only rises, and is the lock's fencing token.
 
-A lease never ends before its time to live has passed since its last renewal.  From library level 7 on, time alone does
-not end it, because the holder cannot renew while the leader takes a snapshot or there is no leader.  Only a leader that
-works sends :class:`Expire`.  That command must find the lease unrenewed at three checks, and the next one ends it.
-Each wait begins at the check before it, so a pause of any length uses up at most one wait.
+The time of leases is the work of :class:`matchengine.Leases`.  Snapshots and hashes of all releases have its fields
+among the store's own, so the store keeps them there, and wraps them in a ``Leases`` for each command.
 """
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable
-from operator import itemgetter
 from typing import Any, Final, Literal
 from weakref import WeakValueDictionary
 
 from msgspec import UNSET, Struct, UnsetType, field
 
-from matchengine import Machine, RejectedError, query, timer
+from matchengine import Entry, Leases, Machine, RejectedError, query, timer
 
 MAX_KEY_LENGTH: Final = 1024
-MIN_TTL_MS: Final = 100
-MAX_TTL_MS: Final = 365 * 24 * 3600 * 1000
 #: One pass over a list costs about as much as deleting this many of its items one by one.
 _DELETES_PER_PASS: Final = 256
 #: The library level from which leases are checked before they end.
 LEASE_CHECKS: Final = 7
-#: The checks lie in the second half of the time to live, which a lease that is renewed in time never reaches.
-_CHECKS: Final = 3
-#: A holder finds the leader within seconds, so a long lease needs no longer waits.
-_MAX_WAIT_NS: Final = 5_000_000_000
 
 
 class _Command(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -131,6 +122,8 @@ class Holder(Struct, frozen=True):
 
 
 class _Lease(Struct):
+    """A countdown of :class:`matchengine.Leases`, and what the lease holds."""
+
     ttl_ms: int
     lock: str = ""
     value: str = ""
@@ -141,11 +134,6 @@ class _Lease(Struct):
     keys: dict[str, None] = field(default_factory=dict)
     #: The checks since its last renewal.  Unset for none, so that snapshots and hashes of lower levels stay the same.
     checks: int | UnsetType = UNSET
-
-    @property
-    def wait_ns(self) -> int:
-        """The time from a check to the next one, or to the end."""
-        return min(self.ttl_ms * 1_000_000 // (2 * _CHECKS), _MAX_WAIT_NS)
 
 
 class Store(Machine[Command, int]):
@@ -168,44 +156,56 @@ class Store(Machine[Command, int]):
 
     def execute(self, command: Command) -> int:
         """Execute one command, as its class describes.  Time passes even if the command is rejected."""
-        self._pass_time(self.entry.appended_at)
-        if self.entry.library_level < LEASE_CHECKS:
-            self._revoke(self._due_leases())
-        elif isinstance(command, Expire):
-            self._check_leases(self._due_leases())
+        entry = self.entry
+        has_checks = entry.library_level >= LEASE_CHECKS
+        leases = self._as_leases(has_checks)
+        self.elapsed_ns = leases.pass_time(entry)
+        self.stamp_ns = leases.stamp_ns
+        if not has_checks or type(command) is Expire:
+            self._free(leases.expire(entry))
+        # The patterns capture no fields, which would take a tenth of a command's time.
         match command:
             case Put():
                 return self._put(command)
-            case Delete(key, if_revision, fence):
-                _check_key("key", key)
-                self._check_fence(fence)
-                return self._delete([key]) if self._has_revision(key, if_revision) and key in self.values else 0
-            case DeletePrefix(prefix, fence):
-                _check_key("prefix", prefix)
-                self._check_fence(fence)
-                return self._delete(self.keys[slice(*self._span(prefix))])
-            case Grant(ttl_ms):
-                return self._grant(_Lease(ttl_ms))
-            case Acquire(name, ttl_ms, value, owner):
-                _check_key("name", name)
-                return self._grant(_Lease(ttl_ms, name, value, owner))
-            case Release(name, owner):
-                _check_key("owner", owner)
-                return self._revoke([each for each in self.queues.get(name, ()) if self.leases[each].owner == owner])
-            case KeepAlive(lease) if lease in self.leases:
-                _remove(self.deadlines, [(self.leases[lease].deadline_ns, lease)])
-                self._set_deadline(lease)
-                return 1
-            case Revoke(lease) if lease in self.leases:
-                return self._revoke([lease])
+            case Grant():
+                return self._grant(leases, _Lease(command.ttl_ms), entry)
+            case Acquire():
+                _check_key("name", command.name)
+                return self._grant(leases, _Lease(command.ttl_ms, command.name, command.value, command.owner), entry)
+            case KeepAlive():
+                return int(leases.renew(command.lease, entry))
+            case Delete():
+                _check_key("key", command.key)
+                self._check_fence(command.fence)
+                if self._has_revision(command.key, command.if_revision) and command.key in self.values:
+                    return self._delete([command.key])
+            case Release():
+                _check_key("owner", command.owner)
+                queue = self.queues.get(command.name, ())
+                return self._revoke(leases, [each for each in queue if self.leases[each].owner == command.owner])
+            case Revoke() if command.lease in self.leases:
+                return self._revoke(leases, [command.lease])
+            case DeletePrefix():
+                _check_key("prefix", command.prefix)
+                self._check_fence(command.fence)
+                return self._delete(self.keys[slice(*self._span(command.prefix))])
         return 0
 
     @timer
     def next_expiry(self) -> tuple[int, Command] | None:
         """Return when the next lease is due for a check or for its end, so that the leader sends :class:`Expire`."""
-        if not self.deadlines:
-            return None
-        return self.stamp_ns + self.deadlines[0][0] - self.elapsed_ns, Expire()
+        return self._as_leases().next_check(Expire())
+
+    def fence_off_old_cluster(self, now_ns: int) -> None:
+        """Release all locks, and continue with revisions and tokens above those that the old cluster can have issued.
+
+        :func:`matchengine.restore` calls this.  A backup does not know what was issued after it, and a fixed step would
+        repeat tokens when one backup is restored twice.  So the revision jumps to the time in microseconds, which runs
+        faster than any store counts.
+        """
+        self.revision = max(self.revision, now_ns // 1000)
+        # The old cluster may have passed a lock on since the backup, so a holder in the backup must not hold it again.
+        self._revoke(self._as_leases(), [lease_id for lease_id, lease in self.leases.items() if lease.lock])
 
     # --- queries ---------------------------------------------------------------------------
 
@@ -273,14 +273,11 @@ class Store(Machine[Command, int]):
 
     def _delete(self, keys: list[str]) -> int:
         self.revision += bool(keys)
-        self._forget(keys)
-        return len(keys)
-
-    def _forget(self, keys: list[str]) -> None:
         _remove(self.keys, keys)
         for key in keys:
             if lease := self.values.pop(key).lease:
                 del self.leases[lease].keys[key]
+        return len(keys)
 
     def _has_revision(self, key: str, revision: int | None) -> bool:
         if revision is None:
@@ -295,58 +292,45 @@ class Store(Machine[Command, int]):
 
     # --- leases ----------------------------------------------------------------------------
 
-    def _pass_time(self, stamp_ns: int) -> None:
-        if stamp_ns:  # 0: the entry has no time
-            self.elapsed_ns += max(0, stamp_ns - self.stamp_ns)
-            self.stamp_ns = stamp_ns
+    def _as_leases(self, has_checks: bool = True) -> Leases[int]:
+        """It changes ``leases`` and ``deadlines`` in place, and has a copy of the clock."""
+        countdowns: Any = self.leases
+        return Leases(countdowns, self.deadlines, self.stamp_ns, self.elapsed_ns, has_checks)
 
-    def _due_leases(self) -> list[int]:
-        count = bisect_right(self.deadlines, self.elapsed_ns, key=itemgetter(0))
-        return [lease_id for _, lease_id in self.deadlines[:count]]
-
-    def _check_leases(self, lease_ids: list[int]) -> None:
-        self._revoke([each for each in lease_ids if self.leases[each].checks == _CHECKS])
-        checked = {each: self.leases[each] for each in lease_ids if each in self.leases}
-        _remove(self.deadlines, [(lease.deadline_ns, each) for each, lease in checked.items()])
-        for lease in checked.values():
-            lease.checks = 1 if lease.checks is UNSET else lease.checks + 1
-            lease.deadline_ns = self.elapsed_ns + lease.wait_ns
-        _insert(self.deadlines, [(lease.deadline_ns, each) for each, lease in checked.items()])
-
-    def _grant(self, lease: _Lease) -> int:
-        if not MIN_TTL_MS <= lease.ttl_ms <= MAX_TTL_MS:
-            raise RejectedError(f"ttl_ms: {lease.ttl_ms} is not from {MIN_TTL_MS} to {MAX_TTL_MS}")
-        self.revision += 1
-        self.leases[self.revision] = lease
-        self._set_deadline(self.revision)
+    def _grant(self, leases: Leases[int], lease: _Lease, entry: Entry) -> int:
+        lease_id = self.revision + 1
+        leases.grant(lease_id, lease.ttl_ms, entry)
+        lease.deadline_ns = leases.countdowns[lease_id].deadline_ns
+        self.leases[lease_id] = lease
+        self.revision = lease_id
         if lease.lock:
-            self.queues.setdefault(lease.lock, []).append(self.revision)
-        return self.revision
+            self.queues.setdefault(lease.lock, []).append(lease_id)
+        return lease_id
 
-    def _revoke(self, lease_ids: list[int]) -> int:
-        """End the leases together, so that each list is changed once.  Each lease with keys counts as a revision."""
-        if not lease_ids:
-            return 0
-        leases = [self.leases[each] for each in lease_ids]
-        self.revision += sum(bool(lease.keys) for lease in leases)
-        self._forget([key for lease in leases for key in lease.keys])
-        _remove(self.deadlines, [(self.leases.pop(each).deadline_ns, each) for each in lease_ids])
-        for name in {lease.lock for lease in leases if lease.lock}:
-            self.queues[name] = [each for each in self.queues[name] if each in self.leases]
+    def _revoke(self, leases: Leases[int], lease_ids: list[int]) -> int:
+        ended = {}
+        for lease_id in lease_ids:
+            ended[lease_id] = self.leases[lease_id]
+            leases.drop(lease_id)
+        self._free(ended)
+        return len(ended)
+
+    def _free(self, ended: dict[int, Any]) -> None:
+        """Free the keys and locks of ended leases together, so that each list is changed once."""
+        if not ended:
+            return
+        keys = [key for lease in ended.values() for key in lease.keys]
+        self.revision += sum(bool(lease.keys) for lease in ended.values())
+        _remove(self.keys, keys)
+        for key in keys:
+            del self.values[key]
+        for name in {lease.lock for lease in ended.values() if lease.lock}:
+            self.queues[name] = [each for each in self.queues[name] if each not in ended]
             if not self.queues[name]:
                 del self.queues[name]
-        return len(lease_ids)
-
-    def _set_deadline(self, lease_id: int) -> None:
-        lease = self.leases[lease_id]
-        lease.deadline_ns = self.elapsed_ns + lease.ttl_ms * 1_000_000
-        if self.entry.library_level >= LEASE_CHECKS:
-            lease.deadline_ns -= _CHECKS * lease.wait_ns
-            lease.checks = UNSET
-        insort(self.deadlines, (lease.deadline_ns, lease_id))
 
 
-def _remove[T: (str, tuple[int, int])](ordered: list[T], items: list[T]) -> None:
+def _remove(ordered: list[str], items: list[str]) -> None:
     """Remove items from a sorted list.  Each ``del`` moves the rest of the list, so many items go in one pass."""
     if len(items) <= _DELETES_PER_PASS:
         for item in items:
@@ -355,16 +339,6 @@ def _remove[T: (str, tuple[int, int])](ordered: list[T], items: list[T]) -> None
         removed = set(items)
         span = slice(bisect_left(ordered, min(items)), bisect_right(ordered, max(items)))
         ordered[span] = [item for item in ordered[span] if item not in removed]
-
-
-def _insert[T: (str, tuple[int, int])](ordered: list[T], items: list[T]) -> None:
-    """Insert items into a sorted list; many of them in one pass, as in :func:`_remove`."""
-    if len(items) <= _DELETES_PER_PASS:
-        for item in items:
-            insort(ordered, item)
-    else:
-        span = slice(bisect_left(ordered, min(items)), bisect_right(ordered, max(items)))
-        ordered[span] = sorted(ordered[span] + items)
 
 
 def _check_key(name: str, key: str) -> None:

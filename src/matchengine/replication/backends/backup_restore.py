@@ -1,9 +1,11 @@
 """Founds a new cluster with the state in a backup: writes the data directory of its first node."""
 
 import shutil
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from typing import Protocol, runtime_checkable
 
 import msgspec
 
@@ -29,6 +31,15 @@ from matchengine.replication.storage.data_dir import is_system_file, is_used
 _CONFIGURATION_INDEX = 1
 
 
+@runtime_checkable
+class _Fencing(Protocol):
+    """A state machine that issues ids or tokens, which the old cluster went on issuing after the backup."""
+
+    def fence_off_old_cluster(self, now_ns: int) -> None:
+        """Change the restored state so that nothing is issued again.  No node has that state yet."""
+        ...
+
+
 class RestoredBackup(msgspec.Struct, frozen=True):
     """What was restored, how many sessions were closed, and the identity of the new cluster."""
 
@@ -45,10 +56,15 @@ class OpenBackup:
         self._state = list(reader.state())
 
     def load_into(self, machine: SessionMachine) -> None:
-        """Give a new machine the state.
+        """Give a new machine the state with which the new cluster begins.
 
         Raises ValueError if the state is not of this machine, and NewerVersionError if it is of a newer version.
         """
+        self._restore(machine)
+        if isinstance(machine.inner, _Fencing):
+            machine.inner.fence_off_old_cluster(time.time_ns())
+
+    def _restore(self, machine: SessionMachine) -> None:
         header = self._reader.header
         if machine.codec is not None and machine.codec.states:
             # The hash cannot be compared: it changes with a new field or a migration.
