@@ -74,7 +74,7 @@ class NextTill(Machine[str, LongReceipt]):
 
 @pytest.fixture(autouse=True)
 def _frequent_comparisons(monkeypatch):
-    monkeypatch.setattr(replica_check, "_QUIET_S", 0.05)
+    monkeypatch.setattr(replica_check, "_PERIOD_S", 0.05)
     monkeypatch.setattr(clock_watch, "_INTERVAL_S", 0.1)
 
 

@@ -1,33 +1,36 @@
-"""Returns a machine whose state outlives its process, as in a file, to the state with which the log begins.
+"""Returns a machine to the state with which the log begins.
 
 A starting node restores its newest snapshot, and applies the log after it.  Before the first snapshot there is nothing
-to restore, so such a machine would execute every command again on top of its result.  Therefore a new node stores the
-machine's initial state.
+to restore.  A machine with other arguments would then give other results, and one whose state outlives its process, as
+in a file, would execute every command again on top of its result.  Therefore a new node stores the initial state.
 
-Rules of this file.  A machine that starts in its initial state is not restored.  A machine without working snapshots
-still starts, with a warning, because it may well keep its state in memory.
+Rules of this file.  A machine that starts in its initial state is not restored.  One whose state may be in a file is
+refused if it cannot be reset, until the operator vouches for its state with an empty file.  The fields of a ``Machine``
+are in memory, so they need no reset to be safe from a second execution.
 """
 
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from matchengine.errors import MachineError, StorageError
 from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.backends.stored_classes import sessions_in
 from matchengine.replication.contracts.program_context import ContextFree, in_context
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.raft.types import Configuration, SnapshotMeta
+from matchengine.replication.machines.machine import MachineCodec
+from matchengine.replication.raft.types import Configuration, EntryType, SnapshotMeta
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.sessions.grouped import commands_in
 from matchengine.replication.storage.files import OsFileSystem, publish, reading, temporary_path
 from matchengine.replication.storage.snapshot_file import SnapshotReader, SnapshotWriter
 
 logger = logging.getLogger(__name__)
 
 _NAME: Final = "initial-state"
-#: What ``restore`` raises if it is a stub, or if the program has changed the format of its snapshots.
-_UNREADABLE: Final = (NotImplementedError, ValueError, LookupError)
 
 
 class _NoSnapshotError(Exception):
@@ -39,61 +42,118 @@ def prepare_replay(files: NodeFiles, replicated: StateMachine) -> None:
 
     Blocks, and raises StorageError or MachineError.
     """
-    machine = _machine_with_own_storage(replicated)
-    if machine is None:
-        return
+    sessions = sessions_in(replicated)
+    machine = replicated if sessions is None else in_context(sessions.inner, sessions.context)
+    if isinstance(machine, ContextFree):
+        return  # the exchange always begins empty
     path = files.data_dir.path / _NAME
     try:
-        if files.state_if_empty() is not None:
-            _store(machine, path)
-        elif files.snapshots.newest() is None:
-            _reset(machine, path)
+        if files.snapshots.newest() is not None:
+            return
+        if sessions is not None and sessions.codec is not None and sessions.codec.states:
+            _prepare_fields(files, machine, sessions, path)
+        else:
+            _prepare_own_storage(files, machine, path, has_sessions=sessions is not None)
     except OSError as error:
         raise StorageError(f"{path}: {error}; check the disk, then restart the node") from error
 
 
-def _machine_with_own_storage(replicated: StateMachine) -> StateMachine | None:
-    """None if the state is known to be in memory: the exchange's, and the fields of a ``Machine``."""
-    machine = replicated
-    if (sessions := sessions_in(replicated)) is not None:
-        if sessions.codec is not None and sessions.codec.states:
-            return None
-        machine = in_context(sessions.inner, sessions.context)
-    return None if isinstance(machine, ContextFree) else machine
+def initial_state_bytes(directory: Path) -> int:
+    """The size of the initial state that the node in ``directory`` has stored, or 0; blocks."""
+    try:
+        return (directory / _NAME).stat().st_size
+    except OSError:
+        return 0
 
 
-def _store(machine: StateMachine, path: Path) -> None:
+def _prepare_fields(files: NodeFiles, machine: StateMachine, sessions: SessionMachine, path: Path) -> None:
+    codec = sessions.codec
+    assert codec is not None
+    if not path.exists():  # a new node, or one of a release that did not store the fields
+        _store(machine, path)
+    elif _is_in_stored_state(machine, path):
+        pass
+    elif not _has_commands(files, has_sessions=True):
+        _store(machine, path)
+    elif sessions.context.run(_can_read, codec, path):
+        machine.restore(_stored_state(path))
+        logger.info("%(path)s: the machine continues from this state, not from its arguments", {"path": path})
+    if codec.has_checked_snapshots and path.exists():
+        with suppress(Exception):  # the program's objects may raise anything, and a snapshot will report that
+            sessions.initial_hash = sessions.context.run(codec.compared_hash, sessions.inner)
+
+
+def _can_read(codec: MachineCodec[Any, Any], path: Path) -> bool:
+    """Without a snapshot, a program may rename and remove fields.  Its replay then shows whether it begins alike."""
+    try:
+        return not codec.read_state(b"".join(_stored_state(path))).unknown
+    except ValueError:
+        return False
+
+
+def _prepare_own_storage(files: NodeFiles, machine: StateMachine, path: Path, *, has_sessions: bool) -> None:
+    is_vouched_for = path.exists() and not path.stat().st_size
+    if files.state_if_empty() is None and not is_vouched_for:
+        fault = _reset(machine, path)
+        if not fault:
+            return
+        if _has_commands(files, has_sessions=has_sessions):
+            raise MachineError(
+                f"{path}: the machine cannot be returned to its initial state, because {fault}, so the node would "
+                "execute its commands twice. Correct `snapshot` and `restore`. Or put the machine into its initial "
+                "state yourself, and say so with an empty file at this path (docs/reference/machines.md, State in a "
+                "file)"
+            )
+    if fault := _store(machine, path):
+        logger.warning(
+            "%(path)s: the initial state cannot be stored, because %(fault)s. Without a snapshot, the node will refuse "
+            "its next start (docs/reference/machines.md, State in a file)",
+            {"path": path, "fault": fault},
+        )
+
+
+def _has_commands(files: NodeFiles, *, has_sessions: bool) -> bool:
+    """Whether a replay would pass anything to the program."""
+    if files.state_if_empty() is not None:
+        return False
+    entries = (entry for entry in files.restore().entries if entry.type is EntryType.COMMAND)
+    return any(not has_sessions or commands_in(entry.data) for entry in entries)
+
+
+def _store(machine: StateMachine, path: Path) -> str:
+    """Replace the file by the present state; returns why the machine has none to give, and then leaves no file."""
     fs = OsFileSystem()
     temporary = temporary_path(path)
     handle = fs.create(temporary)
+    fault = ""
     try:
         writer = SnapshotWriter(fs, handle, SnapshotMeta(0, 0, Configuration()))
         for chunk in _present_state(machine):
             writer.write(chunk)
         writer.finish()
     except _NoSnapshotError as error:
-        _warn(path, f"snapshot raised {error.__cause__!r}")
-        return
+        fault = f"snapshot raised {error.__cause__!r}"
     finally:
         fs.close(handle)
-    publish(fs, temporary, path)
+    if fault:
+        temporary.unlink()
+        path.unlink(missing_ok=True)
+    else:
+        publish(fs, temporary, path)
+    return fault
 
 
-def _reset(machine: StateMachine, path: Path) -> None:
+def _reset(machine: StateMachine, path: Path) -> str:
+    """Put the machine into the stored state; returns why that is impossible, or ``""``."""
     if not path.exists():
-        _warn(path, "the node has not stored it")
-        return
+        return "the node has not stored it"
     if _is_in_stored_state(machine, path):
-        return
+        return ""
     try:
         machine.restore(_stored_state(path))
-    except _UNREADABLE as error:
-        _warn(path, f"restore raised {error!r}")
-    except Exception as error:
-        raise MachineError(
-            f"{path}: restore raised {error!r}, so the node would execute its commands twice; "
-            "correct that, or delete this file if the machine starts empty"
-        ) from error
+    except Exception as error:  # noqa: BLE001 - the machine's own code may raise anything
+        return f"restore raised {error!r}"
+    return ""
 
 
 def _is_in_stored_state(machine: StateMachine, path: Path) -> bool:
@@ -125,11 +185,3 @@ def _digest(chunks: Iterable[bytes]) -> bytes:
     for chunk in chunks:
         digest.update(chunk)
     return digest.digest()
-
-
-def _warn(path: Path, reason: str) -> None:
-    logger.warning(
-        "%(path)s: the machine cannot be returned to its initial state, because %(reason)s. Until the first snapshot, "
-        "it must start empty, or commands are executed twice (docs/reference/machines.md, State in a file)",
-        {"path": path, "reason": reason},
-    )

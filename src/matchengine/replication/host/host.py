@@ -192,9 +192,10 @@ class Host:
     # --- stop ------------------------------------------------------------------------------
 
     async def stop(self, *, has_clients: bool = True) -> None:
-        """Transfer leadership if possible, then stop.  Does nothing if the node is not running.
+        """Transfer leadership if possible, take a snapshot of a program, then stop.
 
-        ``has_clients=False`` skips the tenth of a second in which the node redirects its clients to other nodes.
+        Does nothing if the node is not running.  ``has_clients=False`` skips the tenth of a second in which the node
+        redirects its clients to other nodes.
         """
         if self.group.has_opened:
             await asyncio.shield(self._begin_to_stop(0 if has_clients else None))
@@ -237,6 +238,8 @@ class Host:
             with contextlib.suppress(MatchEngineError, TimeoutError):
                 timeout_s = 3 * catch_up_timeout_s(self.group)  # to find a successor, and for two attempts
                 await asyncio.wait_for(self.group.transfer_leadership(), timeout_s)
+        if self._failure is None:
+            await self._release(self.group.take_last_snapshot())
         self._cancel_tasks()
         self.group.leave()
         self._left.set()
@@ -248,8 +251,6 @@ class Host:
         await self._release(self.group.close())
         self._cancel_tasks()  # a start that was still in progress may have added tasks
         note_closed_endpoint()
-        if self._trial is not None and self._failure is None:
-            await self._release(self._trial.try_after_stop())
         self._stopped.set()
 
     async def _stop_server(self) -> None:

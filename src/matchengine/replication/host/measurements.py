@@ -18,7 +18,7 @@ from google_crc32c import extend
 from matchengine.replication.admission.handlers import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.keeper import keeper_of
-from matchengine.replication.contracts.state_machine import Execution
+from matchengine.replication.contracts.state_machine import Execution, finish
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Entry, Index, Role
 from matchengine.replication.sessions import SessionMachine
@@ -35,6 +35,13 @@ def keep_recent(checksums: dict[Index, bytes], index: Index, value: bytes) -> No
     checksums[index] = value
     if len(checksums) > _RECENT:
         del checksums[min(checksums)]
+
+
+def checksum_of(answers: Iterable[Answer], checksum: int) -> int:
+    """Continue a CRC32C with the bytes of ``answers``."""
+    for answer in answers:
+        checksum = extend(checksum, answer) if isinstance(answer, bytes) else reduce(extend, answer, checksum)
+    return checksum
 
 
 class AnswersCheck:
@@ -76,10 +83,7 @@ class AnswersCheck:
         minute = time_ns // _MINUTE_NS
         if minute != self._current:
             self._begin_minute(minute)
-        running = self._running
-        for answer in answers:
-            running = extend(running, answer) if isinstance(answer, bytes) else reduce(extend, answer, running)
-        self._running = running
+        self._running = checksum_of(answers, self._running)
         self._last_index = index
 
     def _begin_minute(self, minute: int) -> None:
@@ -159,28 +163,43 @@ class Measurements:
 class MeasuredMachine:
     """Wraps ``inner`` for the backend, and times its work.  The rest of the node uses ``inner`` directly.
 
-    ``before_snapshot()`` is called on the thread of a snapshot, which it may delay or refuse.
+    ``before_snapshot()`` is called on the thread of a snapshot, which it may delay or refuse.  ``on_snapshot()`` is
+    called there once the state has been captured or restored.  ``on_executed(entry)`` is called after each entry,
+    before its clients get their results, and may raise to stop the node.
     """
 
     def __init__(
-        self, inner: SessionMachine, measurements: Measurements, before_snapshot: Callable[[], None] = lambda: None
+        self,
+        inner: SessionMachine,
+        measurements: Measurements,
+        *,
+        before_snapshot: Callable[[], None] = lambda: None,
+        on_snapshot: Callable[[], None] = lambda: None,
+        on_executed: Callable[[Entry], None] = lambda _: None,
     ) -> None:
         self._before_snapshot = before_snapshot
+        self._on_snapshot = on_snapshot
+        self._on_executed = on_executed
         self.measured = inner
         self.keeper = keeper_of(inner)
         self._measurements = measurements
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """See :class:`contracts.state_machine.StateMachine`; backends call :meth:`begin` instead."""
-        return self.measured.apply(entries)
+        """See :class:`contracts.state_machine.StateMachine`; only a recovery calls this instead of :meth:`begin`."""
+        return [b"".join(finish(self.begin(entry))) for entry in entries]
 
     def begin(self, entry: Entry) -> Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
         started = perf_counter_ns()
         execution = self.measured.begin(entry)
-        return _MeasuredExecution(
-            execution, entry.index, self.measured, self._measurements, perf_counter_ns() - started
-        )
+        return _MeasuredExecution(execution, entry, self._executed, perf_counter_ns() - started)
+
+    def _executed(self, entry: Entry, spent_ns: int) -> None:
+        machine = self.measured
+        self._measurements.apply.add(spent_ns)
+        self._measurements.answers.add(entry.index, machine.time, machine.compared_results)
+        self._on_executed(entry)
+        machine.results.clear()  # answers may be large, and the next entry may not come soon
 
     def expanded_size(self, entry: Entry) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
@@ -191,9 +210,11 @@ class MeasuredMachine:
         self._before_snapshot()
         started = perf_counter_ns()
         try:
-            return self._sized(self.measured.snapshot())
+            chunks = self.measured.snapshot()
         finally:
             self._measurements.snapshot_pause_ns = perf_counter_ns() - started
+        self._on_snapshot()
+        return self._sized(chunks)
 
     def _sized(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         size, measurements = 0, self._measurements
@@ -217,20 +238,18 @@ class MeasuredMachine:
         self._measurements.restore_ns = perf_counter_ns() - started
         self._measurements.answers.begin_again()
         self._measurements.state_hashes = {}
+        self._on_snapshot()
 
 
 class _MeasuredExecution:
     """Times an execution as the sum of its steps, because the node does other work between them."""
 
-    __slots__ = ("_execution", "_index", "_machine", "_measurements", "_spent_ns")
+    __slots__ = ("_entry", "_execution", "_on_end", "_spent_ns")
 
-    def __init__(
-        self, execution: Execution, index: Index, machine: SessionMachine, measurements: Measurements, spent_ns: int
-    ) -> None:
+    def __init__(self, execution: Execution, entry: Entry, on_end: Callable[[Entry, int], None], spent_ns: int) -> None:
         self._execution = execution
-        self._index = index
-        self._machine = machine
-        self._measurements = measurements
+        self._entry = entry
+        self._on_end = on_end
         self._spent_ns = spent_ns
 
     def step(self) -> tuple[bytes, ...] | None:
@@ -239,10 +258,7 @@ class _MeasuredExecution:
         chunks = self._execution.step()
         self._spent_ns += perf_counter_ns() - started
         if chunks is not None:
-            self._measurements.apply.add(self._spent_ns)
-            machine = self._machine
-            self._measurements.answers.add(self._index, machine.time, machine.compared_results)
-            machine.results.clear()  # answers may be large, and the next entry may not come soon
+            self._on_end(self._entry, self._spent_ns)
         return chunks
 
 

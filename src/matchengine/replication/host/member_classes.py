@@ -4,17 +4,22 @@ A node's own record (:mod:`backends.stored_classes`) says nothing about the data
 data would not reveal that a value has a different meaning there.
 """
 
-from typing import Annotated, NamedTuple
+from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
-from matchengine.replication.backends.stored_classes import codec_in
+from matchengine.replication.backends.stored_classes import sessions_in
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.machines.defaults import changed_defaults
 from matchengine.replication.machines.differences import Difference, misfits, state_misfits
 from matchengine.replication.machines.shapes import Description
 from matchengine.replication.machines.start_classes import changed_start_classes
 from matchengine.util.decoded_types import prepared
+
+_OTHER_ARGUMENTS: Final = (
+    "the two machines were created with different initial states. A node keeps the one with which it began, so empty "
+    "the directory of the node whose arguments were wrong"
+)
 
 
 class _Classes(msgspec.Struct):
@@ -27,6 +32,8 @@ class _Classes(msgspec.Struct):
     states: list[Description]
     #: Whether the node is serving with these classes.
     is_serving: bool = False
+    #: See :attr:`SessionMachine.initial_hash`.
+    initial_hash: bytes = b""
 
     def misfits_of(self, writer: _Classes) -> list[Difference]:
         found = misfits(writer.commands[0], self.commands, "the command")
@@ -40,7 +47,15 @@ class _Classes(msgspec.Struct):
     def conflicts_with(self, other: _Classes) -> list[Difference]:
         """What either node would silently misread in the other's data, preferably from this node's point of view."""
         hidden = [each for each in self.misfits_of(other) if each.is_hidden]
-        return hidden or [each for each in other.misfits_of(self) if each.is_hidden]
+        hidden = hidden or [each for each in other.misfits_of(self) if each.is_hidden]
+        if not hidden and self._begins_otherwise_than(other):
+            return [Difference(_OTHER_ARGUMENTS)]
+        return hidden
+
+    def _begins_otherwise_than(self, other: _Classes) -> bool:
+        # Other classes write an equal state differently.
+        are_comparable = bool(self.initial_hash and other.initial_hash) and self.states[:1] == other.states[:1]
+        return are_comparable and self.initial_hash != other.initial_hash
 
 
 class Contact(NamedTuple):
@@ -52,9 +67,11 @@ class Contact(NamedTuple):
 
 
 def _classes_of(machine: StateMachine) -> _Classes | None:
-    if (codec := codec_in(machine)) is None:
+    sessions = sessions_in(machine)
+    if sessions is None or sessions.codec is None:
         return None
-    return _Classes([form.description for form in codec.commands], codec.state_descriptions)
+    commands = [form.description for form in sessions.codec.commands]
+    return _Classes(commands, sessions.codec.state_descriptions, initial_hash=sessions.initial_hash)
 
 
 def _decoded(announced: bytes) -> _Classes | None:

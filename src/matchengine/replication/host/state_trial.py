@@ -51,11 +51,6 @@ class StateTrial:
                 return
         self._has_ended = True
 
-    async def try_after_stop(self) -> None:
-        """Try the final state, because a short-lived program may end before its first trial."""
-        if not self._has_ended and self._group.applied > self._tried_index:
-            await asyncio.to_thread(self._group.context.run, self._try)
-
     def _try_in_pause(self) -> Callable[[], None]:
         self._try()
         return lambda: None
