@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, closing
 import pytest
 from backend_nodes import Journal
 from examples.sqlite_ledger import Ledger
-from library_nodes import Cluster, served_by
+from library_nodes import Cluster, served_by, stop_without_snapshot
 from tests.replication.conftest import on_each_backend
 
 from matchengine import MachineError
@@ -21,6 +21,7 @@ async def running_ledger(cluster, engine):
         async with cluster.make("a", ledger, bootstrap=True, engine=engine) as node:
             await served_by(node)
             yield node
+            await stop_without_snapshot(node)
 
 
 async def test_sqlite_has_each_command_once_before_and_after_a_snapshot(tmp_path, engine):
@@ -64,14 +65,34 @@ async def test_a_machine_that_starts_empty_is_not_restored(nodes):
     assert (machine.commands, machine.restores) == ([b"x"], 0)
 
 
-async def test_a_machine_with_another_format_starts_with_a_warning(nodes, caplog):
-    machine = await restarted(nodes, Unrestorable(ValueError("an old format")))
-    assert machine.commands == [b"x"]
-    assert "it must start empty" in caplog.text
-
-
-async def test_a_machine_whose_file_cannot_be_reset_executes_nothing(nodes):
-    machine = Unrestorable(OSError("locked"))
-    with pytest.raises(MachineError, match="would execute its commands twice"):
+@pytest.mark.parametrize("error", [ValueError("an old format"), NotImplementedError(), OSError("locked")])
+async def test_a_machine_that_cannot_be_reset_executes_nothing(nodes, error):
+    machine = Unrestorable(error)
+    with pytest.raises(MachineError, match=r"restore raised .* would execute its commands twice"):
         await restarted(nodes, machine)
     assert machine.commands == []
+
+
+class WithoutSnapshots(Journal):
+    def snapshot(self):
+        raise NotImplementedError
+
+
+async def test_a_machine_without_snapshots_replays_only_once_for_each_empty_file(tmp_path, engine, caplog):
+    cluster = Cluster(tmp_path, "a")
+
+    async def commands_after(*commands):
+        async with cluster.make("a", WithoutSnapshots(), bootstrap=True, engine=engine) as node:
+            await served_by(node)
+            for command in commands:
+                await node.apply(command)
+            return node.machine.commands
+
+    assert await commands_after() == []
+    assert "will refuse its next start" in caplog.text
+    assert await commands_after(b"x") == [b"x"]
+    for _ in range(2):
+        with pytest.raises(MachineError, match=r"the node has not stored it.* empty file"):
+            await commands_after()
+        (tmp_path / "a" / "initial-state").touch()
+        assert await commands_after() == [b"x"]

@@ -40,6 +40,16 @@ async def served_by(node):
             await asyncio.sleep(0.01)
 
 
+async def stop_without_snapshot(node):
+    """Stop a node so that it leaves the log to replay, as a kill does."""
+
+    async def skip():
+        pass
+
+    node._raft.group.take_last_snapshot = skip
+    await node.stop()
+
+
 async def back_up(node, path):
     """Do what ``matchengine backup`` does; returns ``path``."""
     channels = Channels()

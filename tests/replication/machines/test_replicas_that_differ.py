@@ -182,6 +182,29 @@ async def test_a_leader_with_another_state_stops_for_good_and_is_replaced_as_its
     assert [(node.machine.kept, node.machine.text) for node in cluster.nodes.values()] == [(0, "keep")] * 3
 
 
+@on_each_backend
+async def test_another_state_is_found_in_a_cluster_that_is_never_idle(found, monkeypatch):
+    async def never(_check):
+        pass
+
+    monkeypatch.setattr(replica_check.ReplicaCheck, "_hash_if_small", never)
+    cluster = await found(Till, Till, Skewed)
+    wrong = cluster.nodes["c"]
+    await until(lambda: wrong._raft.is_stopping or send(cluster, "keep", "keep", "keep"))
+    assert "node c and the voters a, b have different states" in await last_words(wrong)
+
+
+async def test_a_state_with_many_values_is_not_hashed_between_entries(found, monkeypatch):
+    monkeypatch.setattr(replica_check, "_PERIOD_S", 1000.0)
+    monkeypatch.setattr(replica_check, "_MAX_VALUES_UNDER_LOAD", 0)
+    cluster = await found(Till, Till, Till)
+    await send(cluster, "keep")
+    check = cluster.nodes["c"]._raft.group.replica_check
+    check._rests_until_s = 0
+    check.executed(1000, 0)
+    assert check._begun.empty()
+
+
 async def test_one_wrong_response_is_found_minutes_later_in_a_state_that_is_not_hashed(found, monkeypatch):
     monkeypatch.setattr(replica_check, "_MAX_STATE_BYTES", -1)
     monkeypatch.setattr(measurements, "_MINUTE_NS", 1)  # each entry has a minute of its own

@@ -113,7 +113,7 @@ class Measurements:
         self.is_restoring = False
         #: How long the last snapshot paused the machine.
         self.snapshot_pause_ns = 0
-        #: The size of the largest snapshot that was written or restored.
+        #: The size of the largest snapshot that was written or restored, or of the initial state.
         self.largest_snapshot_bytes = 0
         self.answers = AnswersCheck()
         #: The recent hashes of the state by index, since the last restore.
@@ -143,6 +143,10 @@ class Measurements:
         if state.leader_id and state.leader_id != self._leader:
             self.leader_changes += 1
             self._leader = state.leader_id
+
+    def note_snapshot(self, size_bytes: int) -> None:
+        """Take note that a snapshot has at least this size."""
+        self.largest_snapshot_bytes = max(self.largest_snapshot_bytes, size_bytes)
 
     def proposal(self, done: Done) -> Done:
         """Start timing a proposal; returns the callback to use instead of ``done``."""
@@ -217,10 +221,10 @@ class MeasuredMachine:
         return self._sized(chunks)
 
     def _sized(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        size, measurements = 0, self._measurements
+        size = 0
         for chunk in chunks:
             size += len(chunk)
-            measurements.largest_snapshot_bytes = max(measurements.largest_snapshot_bytes, size)
+            self._measurements.note_snapshot(size)
             yield chunk
 
     def bytes_to_copy(self) -> int:

@@ -101,7 +101,8 @@ class ReplayCheck:
 
     def note_state_hash(self, index: Index, digest: bytes) -> None:
         """Record the hash of a small state, which has been taken after the entry ``index``."""
-        if self._stretches and not self._awaited:
+        # Until the first command, the next start may bring other arguments.
+        if self.has_executed and not self._awaited:
             # Only commands change the state, and a replay is checked only after those.
             at = min(index, self._stretches[-1].last_index)
             self._state = StateMark(at, self._program, extend(0, digest))

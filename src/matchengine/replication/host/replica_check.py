@@ -17,11 +17,9 @@ import logging
 import time
 from collections.abc import Callable, Mapping
 from functools import cached_property
-from pathlib import Path
 from typing import Final
 
 from matchengine.errors import DivergedError, MatchEngineError
-from matchengine.replication.backends.initial_state import initial_state_bytes
 from matchengine.replication.contracts.state_machine import begin_state_hash, bytes_to_copy
 from matchengine.replication.host.diverged_mark import mark_diverged
 from matchengine.replication.host.measurements import Measurements, keep_recent
@@ -163,9 +161,6 @@ class ReplicaCheck:
     async def keep_hashing(self) -> None:
         """Finish the hashes that have begun under load, and hash a small state that is idle, until cancelled."""
         group = self._group
-        # Until the first snapshot, nothing else tells how large a state in a file is.
-        initial_bytes = await asyncio.to_thread(initial_state_bytes, Path(group.config.data_dir))
-        self._measurements.largest_snapshot_bytes = max(self._measurements.largest_snapshot_bytes, initial_bytes)
         tried_at = 0
         while True:
             applied = group.applied
