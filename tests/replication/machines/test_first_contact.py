@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 from backend_nodes import ALONE
-from library_nodes import TIMEOUT_S, Cluster, served_by
+from library_nodes import TIMEOUT_S, Cluster, served_by, stop_without_snapshot
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
@@ -140,8 +140,11 @@ async def test_another_type_of_the_state_needs_a_stop_of_the_whole_cluster(confi
         async with Node(second, Orders()) as member:
             await leader.add_nonvoter("b", second.address)
             await served_by(member)
+            await stop_without_snapshot(member)
         error = await refusal_of(Node(second, widened()))
         assert "Orders.total was int and is now float" in error
         assert "a stop of the whole cluster" in error
+        await client.close()
+        await stop_without_snapshot(leader)
     async with Node(first, widened()), Node(second, widened()) as member:
         assert (await served_by(member)).names == ["PAID"]

@@ -99,6 +99,7 @@ async def test_a_founder_with_other_arguments_does_not_serve(cluster):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_an_orderly_stop_under_load_leaves_nothing_to_replay(start, monkeypatch):
     node = await start(Bank())
     balances = [await deposit(node, 1)]
@@ -121,6 +122,7 @@ async def test_an_orderly_stop_under_load_leaves_nothing_to_replay(start, monkey
 
 @on_each_backend
 @pytest.mark.parametrize("snapshots", [0, 1, 6])
+@pytest.mark.ci
 async def test_other_results_after_a_kill_stop_the_node_and_the_way_out_works(start, monkeypatch, tmp_path, snapshots):
     node = await start(Bank())
     for _ in range(snapshots):

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from library_nodes import stop_without_snapshot
 
 from matchengine import Machine, MachineError, Node, NodeConfig
 from matchengine.cluster.processes import free_addresses
@@ -108,8 +109,9 @@ def test_a_release_that_records_no_classes_fits():
 
 async def test_the_class_can_change_only_until_there_is_a_snapshot(tmp_path):
     config = NodeConfig("a", *free_addresses(1), tmp_path, bootstrap=True)
-    async with Node(config, holder(Counter)) as node, node.client() as client:
-        await client.apply(1)
+    async with Node(config, holder(Counter)) as node:
+        await node.apply(1)
+        await stop_without_snapshot(node)
     async with Node(config, holder(dict)) as node, node.client() as client:
         await client.apply(1)
         await node.snapshot()

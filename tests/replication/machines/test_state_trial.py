@@ -25,6 +25,10 @@ def warnings(caplog):
     return [each.getMessage() for each in caplog.records if each.name == state_trial.logger.name]
 
 
+def snapshot_faults(caplog):
+    return [text for text in caplog.messages if "takes no snapshot" in text]
+
+
 async def run_once(cluster, machine, command, **settings):
     [node] = await cluster.start(machine=machine, bootstrap=True, **settings)
     async with node.client() as client:
@@ -54,7 +58,7 @@ async def test_a_running_node_warns_once_also_of_a_later_command_and_serves(sing
 async def test_a_program_that_ends_before_the_first_trial_is_warned_at_the_stop(single, settings, caplog, monkeypatch):
     monkeypatch.setattr(state_trial, "_PAUSES_S", (3600,))
     await run_once(single, Diary, "untitled", **settings)
-    [message] = warnings(caplog)
+    [message] = snapshot_faults(caplog)
     assert ".title" in message
 
 
@@ -66,11 +70,13 @@ async def test_a_changed_class_attribute_is_named_in_the_first_run(single, caplo
             self.words.append(word)
 
     await run_once(single, Forgetful, "spring")
-    assert "Forgetful.words" in warnings(caplog)[0]
+    assert "Forgetful.words" in snapshot_faults(caplog)[0]
 
 
 async def test_a_large_state_is_not_tried(single, caplog):
-    await run_once(single, lambda: Diary(pages=[0] * 50_000), "untitled")
+    [node] = await single.start(machine=lambda: Diary(pages=[0] * 50_000), bootstrap=True)
+    await node.apply("untitled")
+    await until(lambda: node._raft._host._trial._has_ended, "the trials have ended")
     assert warnings(caplog) == []
 
 
@@ -84,16 +90,12 @@ async def test_the_trials_end_when_they_have_used_up_their_time(single, caplog, 
     assert warnings(caplog) == []
 
 
-async def test_a_programs_own_snapshot_is_not_called(single):
-    calls = []
-
+async def test_a_programs_own_snapshot_is_not_tried(single):
     class Own(Diary):
         def snapshot(self):
-            calls.append(self)
             return super().snapshot()
 
-    await run_once(single, Own, "spring")
-    assert calls == []
+    assert single.make("a", Own(), bootstrap=True)._raft._host._trial is None
 
 
 def containing_itself():

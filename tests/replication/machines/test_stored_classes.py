@@ -10,7 +10,7 @@ from typing import Annotated, Literal, Self
 import msgspec
 import pytest
 from backend_nodes import ALONE
-from library_nodes import back_up
+from library_nodes import back_up, stop_without_snapshot
 from tests.replication.conftest import on_each_backend
 
 from matchengine import Entry, Machine, MachineError, Node, NodeConfig, RefusedError, migration
@@ -92,6 +92,8 @@ def run(tmp_path, engine, request):
             if snapshot:
                 await node.snapshot()
             await node.read_index()
+            await client.close()
+            await stop_without_snapshot(node)
         return node.machine
 
     (address,) = free_addresses(1)

@@ -102,9 +102,11 @@ class ReplayCheck:
     def note_state_hash(self, index: Index, digest: bytes) -> None:
         """Record the hash of a small state, which has been taken after the entry ``index``."""
         # Until the first command, the next start may bring other arguments.
-        if self.has_executed and not self._awaited:
-            # Only commands change the state, and a replay is checked only after those.
-            at = min(index, self._stretches[-1].last_index)
+        if not self.has_executed or self._awaited:
+            return
+        # Only commands change the state, and a replay is checked only after those.
+        at = min(index, self._stretches[-1].last_index)
+        if at >= self._state.at:  # a hash that has begun during the replay is older
             self._state = StateMark(at, self._program, extend(0, digest))
             self._write()
 
